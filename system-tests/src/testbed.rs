@@ -23,13 +23,13 @@ use anyhow::{Context as _, bail};
 
 pub use crate::audit::Record;
 use crate::audit::Tail;
+use crate::cluster::target::{ClusterSpec, Plimsoll};
 use crate::cluster::{Features, Layout};
 use crate::plan::{self, Plan};
 use crate::report::TestOutcome;
+use crate::report::view::View;
 use crate::scenario::{Options, Suite, TestContext};
 use crate::session::Session;
-use crate::target::{ClusterSpec, Plimsoll};
-use crate::view::View;
 use crate::wait::{self, Probe};
 
 /// A test fixture that starts a cluster from a scenario file, runs the file's steps, and then hands the cluster to

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use system_tests::cluster::target::{ApacheKafka, ClusterSpec};
 use system_tests::report::TestOutcome;
+use system_tests::report::view::View;
 use system_tests::scenario::{self, Options, Suite};
-use system_tests::target::{ApacheKafka, ClusterSpec};
-use system_tests::view::View;
 
 /// The expected failure message when Apache Kafka exits because its last log directory is full.
 const EXITS: &str = "exited unexpectedly";

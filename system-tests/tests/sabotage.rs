@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use system_tests::cluster::target::{ClusterSpec, Plimsoll};
+use system_tests::proxy::sabotage::{Sabotage, Sabotaged};
 use system_tests::report::TestOutcome;
-use system_tests::sabotage::{Sabotage, Sabotaged};
+use system_tests::report::view::View;
 use system_tests::scenario::{self, Options, Suite};
-use system_tests::target::{ClusterSpec, Plimsoll};
-use system_tests::view::View;
 
 #[test]
 #[ignore = "long"]
@@ -63,12 +63,12 @@ fn catches(sabotage: Sabotage, name: &str, reason: &str) -> anyhow::Result<()> {
 
 /// Each bug runs in the same short scenario, which a correct broker passes.
 mod checks {
+    use system_tests::clients::operator::NewTopic;
+    use system_tests::clients::workload::{GroupType, Load, LoadOptions};
     use system_tests::cluster::Layout;
-    use system_tests::operator::NewTopic;
-    use system_tests::sabotage::{Bug, Buggy};
+    use system_tests::proxy::sabotage::{Bug, Buggy};
     use system_tests::scenario::TestContext;
     use system_tests::wait::TIMEOUT;
-    use system_tests::workload::{GroupType, Load, LoadOptions};
 
     use super::*;
 

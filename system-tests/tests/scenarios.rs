@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use system_tests::cluster::target::{ClusterSpec, Plimsoll};
 use system_tests::report::TestOutcome;
+use system_tests::report::view::View;
 use system_tests::scenario::{self, Options, Suite, Tier};
-use system_tests::target::{ClusterSpec, Plimsoll};
-use system_tests::view::View;
 use system_tests::wait::TIMEOUT;
 
 macro_rules! scenarios {

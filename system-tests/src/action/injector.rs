@@ -7,8 +7,8 @@ use anyhow::{Context as _, bail, ensure};
 use quotafs::Size;
 
 use super::{Action, Disks, Nodes};
+use crate::clients::operator::NewTopic;
 use crate::cluster::{Cluster, Disk, Node, is_blocking, tail};
-use crate::operator::NewTopic;
 use crate::wait::{self, Probe};
 
 /// The log lines shown for a node that exited.

@@ -16,7 +16,7 @@ use std::fmt;
 use quotafs::Size;
 use quotafs::fault::Rule;
 
-use crate::client_faults::ClientFault;
+use crate::proxy::client_faults::ClientFault;
 pub(crate) use advice::RISKS;
 pub(crate) use injector::Injector;
 

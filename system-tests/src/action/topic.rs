@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use kafka_protocol::error::ResponseError;
 
 use super::{Injector, Settings, TopicAction};
-use crate::operator::{NewTopic, Operator, OperatorError, PartitionView};
+use crate::clients::operator::{NewTopic, Operator, OperatorError, PartitionView};
 use crate::wait::{self, Probe};
 
 /// The special `DeleteRecords` offset that deletes all records below the high watermark.

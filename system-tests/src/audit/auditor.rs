@@ -11,8 +11,8 @@ use super::durability::{FinalReading, Reading};
 use super::ledger::{Counts, Ledger};
 use super::{Expectation, Offsets, Tail};
 use crate::check::Removals;
+use crate::clients::operator::{Operator, PartitionOffsets};
 use crate::cluster::Cluster;
-use crate::operator::{Operator, PartitionOffsets};
 use crate::report::{Recorder, TrafficSample};
 use crate::wait::{self, Probe};
 

@@ -11,7 +11,7 @@ use rdkafka::producer::{BaseRecord, DeliveryResult, ProducerContext, ThreadedPro
 use rdkafka::{ClientConfig, ClientContext};
 
 use super::{Input, Record};
-use crate::operator::CLIENT_ID;
+use crate::clients::operator::CLIENT_ID;
 use crate::wait::Probe;
 
 const SEND_INTERVAL: Duration = Duration::from_millis(10);

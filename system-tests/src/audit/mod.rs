@@ -32,6 +32,8 @@ pub struct Record {
     pub partition: i32,
     /// The record's offset.
     pub offset: i64,
+    /// Its timestamp, in milliseconds since the epoch.
+    pub timestamp_ms: i64,
     /// Its key, unless that is null.
     pub key: Option<Vec<u8>>,
     /// Its value, unless it is a tombstone.

@@ -11,8 +11,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 
 use super::{Offsets, Record};
+use crate::clients::operator::{Committed, Connection, Operator, PartitionView};
 use crate::cluster::Cluster;
-use crate::operator::{Committed, Connection, Operator, PartitionView};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -94,6 +94,7 @@ impl Tail {
                 Ok(Record {
                     partition: fetched.partition_index,
                     offset: record.offset,
+                    timestamp_ms: record.timestamp_ms,
                     key: record.key.map(Vec::from),
                     value: record.value.map(Vec::from),
                     headers: record.headers()?,

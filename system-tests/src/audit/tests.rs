@@ -26,7 +26,7 @@ fn records(text: &str) -> impl Iterator<Item = Record> {
             offset,
             key: Some(word[..1].into()),
             value: Some(word.into()),
-            headers: Vec::new(),
+            ..Record::default()
         })
     })
 }

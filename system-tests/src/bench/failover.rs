@@ -1,9 +1,9 @@
 //! Measures a producer's wait when its partition's leader fails, with default timeouts.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{Clock, Load, Outcome, Producers};
 use crate::cluster::{Cluster, Layout, MIB, Node};
-use crate::operator::NewTopic;
 use crate::wait::{self, Probe, TIMEOUT};
-use crate::workload::{Clock, Load, Outcome, Producers};
 
 const LARGE_DISK_BYTES: u64 = 512 * MIB;
 const RECORDS_PER_SECOND: u32 = 500;

@@ -16,8 +16,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::{cpu_s, processes, usage};
+use crate::clients::operator::{Connection, NewTopic};
 use crate::cluster::Cluster;
-use crate::operator::{Connection, NewTopic};
 use crate::wait::{self, Probe, TIMEOUT};
 
 /// The number of members in each group, which is also the topic's partition count.

@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use super::Measured;
 use super::rows::Round;
 use super::subject::Subject;
-use crate::target::ApacheKafka;
+use crate::cluster::target::ApacheKafka;
 
 pub(super) fn measure(subject: &mut Subject, round: &Round<'_>) -> anyhow::Result<Measured> {
     let kafka = ApacheKafka::prepare(|_| {})?;

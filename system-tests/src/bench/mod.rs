@@ -29,9 +29,9 @@ use std::path::Path;
 
 use anyhow::Context as _;
 
+use crate::clients::operator::PartitionView;
+use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Cluster, Layout, Node};
-use crate::operator::PartitionView;
-use crate::target::ClusterSpec;
 use crate::wait::{self, Probe, TIMEOUT};
 
 pub(crate) use chart::chart;

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use super::{cpu_s, raw, resident_mib, until_all};
+use crate::clients::operator::{NewTopic, PartitionView};
 use crate::cluster::{Cluster, Layout};
-use crate::operator::{NewTopic, PartitionView};
 use crate::wait::{self, Probe, TIMEOUT};
 
 const NODES: u8 = 3;

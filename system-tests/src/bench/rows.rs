@@ -9,7 +9,7 @@ use super::subject::{Subject, wait_until_idle};
 use super::summary::rounded;
 use super::{Figure, Measured, Plan, Samples, disk, floor, java, latency, throughput};
 use crate::cluster::RunFolder;
-use crate::target::ClusterSpec;
+use crate::cluster::target::ClusterSpec;
 
 /// The `--rows` value that selects every workload except [`SINGLE_RECORDS`].
 pub(crate) const ALL: &str = "all";

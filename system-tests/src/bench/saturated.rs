@@ -7,11 +7,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use super::{Figure, PARTITIONS, Plan, Samples, client, raw, until_all};
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::{Clock, Load};
+use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Cluster, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
-use crate::target::ClusterSpec;
 use crate::wait::{self, Probe, TIMEOUT};
-use crate::workload::{Clock, Load};
 
 const TOPIC: &str = "stored";
 /// The topic that the benchmark writes to once the disk is full, so that the write fails and the broker marks the log

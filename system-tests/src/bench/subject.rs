@@ -10,9 +10,9 @@ use super::raw::{self, Endpoint, Load};
 use super::{
     Measured, PARTITIONS, Plan, client, cpu_s, latency, processes, resident_mib, tls, until_all, usage,
 };
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Cluster, Layout, MIB, Node};
-use crate::operator::{NewTopic, PartitionView};
-use crate::target::ClusterSpec;
 use crate::wait::{self, Probe, TIMEOUT};
 
 pub(super) struct Subject {

@@ -9,7 +9,7 @@ use super::raw::{self, Codec, Consumer, Endpoint, Load, Producer, Shape};
 use super::rows::Round;
 use super::subject::{Rate, Subject};
 use super::{Measured, PARTITIONS, in_parallel, resident_mib};
-use crate::operator::NewTopic;
+use crate::clients::operator::NewTopic;
 use crate::wait::{self, Probe, TIMEOUT};
 
 pub(super) const RAW_PRODUCED: [&str; 2] = ["raw: produced, MiB/s", "raw: broker CPU s per GiB produced"];

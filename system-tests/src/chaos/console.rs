@@ -7,8 +7,8 @@ use kafka_protocol::ResponseError;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND};
-use crate::client_faults::{ClientFault, Effect};
 use crate::cluster::MIB;
+use crate::proxy::client_faults::{ClientFault, Effect};
 use crate::report::Latest;
 use crate::step::Step;
 

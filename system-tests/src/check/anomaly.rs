@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::workload::RecordId;
+use crate::clients::workload::RecordId;
 
 const PLACES_NAMED: usize = 4;
 

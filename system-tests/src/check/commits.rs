@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::Finding;
-use crate::workload::{Commit, Read, Resumption};
+use crate::clients::workload::{Commit, Read, Resumption};
 
 /// Finds acknowledged offset commits that were lost. Compares them with the offsets at which members resumed, and
 /// with the coordinator's final offsets if those are given in `fetched`.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::{Finding, Index, Rules};
-use crate::workload::{Fate, History, Key, RecordId, Sent};
+use crate::clients::workload::{Fate, History, Key, RecordId, Sent};
 
 /// The final state of one key.
 #[derive(Default)]

@@ -1,7 +1,7 @@
 //! The kinds of violation that the consistency checks report.
 
 use super::Anomaly;
-use crate::workload::{Key, RecordId};
+use crate::clients::workload::{Key, RecordId};
 
 /// An [`Anomaly`], or a violation that a client history alone cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

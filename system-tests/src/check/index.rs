@@ -1,7 +1,7 @@
 //! Indexes a history's records by ID and by partition and offset.
 
 use super::Rules;
-use crate::workload::{History, RecordId, Sent};
+use crate::clients::workload::{History, RecordId, Sent};
 
 /// Partition and offset.
 pub(super) type Place = (i32, i64);

@@ -7,7 +7,7 @@ use super::Rules;
 use super::compaction::Compaction;
 use super::index::{Index, Place};
 use super::removals::Candidate;
-use crate::workload::{History, Outcome, Sent};
+use crate::clients::workload::{History, Outcome, Sent};
 
 /// The maximum overhead of a record in the log: its key, its framing and a whole batch header.
 const OVERHEAD_BYTES_MAX: u64 = 128;

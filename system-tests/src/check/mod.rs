@@ -28,7 +28,7 @@ pub(crate) use replicas::differences;
 pub(crate) use settings::NodeSettings;
 pub(crate) use summary::summary;
 
-use crate::workload::{Fate, History, Keys, Read, RecordId, Sent};
+use crate::clients::workload::{Fate, History, Keys, Read, RecordId, Sent};
 
 /// The expectations that a history is checked against.
 #[derive(Clone, Debug, Default)]

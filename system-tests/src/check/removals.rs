@@ -8,8 +8,8 @@ use super::settings::{
     CLEANUP_POLICY, DELETE_RETENTION_MS, NodeSettings, PRESSURE_RETENTION_MS, Period, Property,
     RETENTION_BYTES, RETENTION_MS,
 };
-use crate::operator::{Change, Effect, Entry};
-use crate::workload::Clock;
+use crate::clients::operator::{Change, Effect, Entry};
+use crate::clients::workload::Clock;
 
 /// The time allowed for a confirmed metadata change to reach the brokers.
 const PROPAGATION: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::{Finding, Removals};
-use crate::operator::{ReplicaContents, StoredRecord};
+use crate::clients::operator::{ReplicaContents, StoredRecord};
 
 /// Compares the replicas' records below offset `end`. Replicas run retention and compaction independently, so a
 /// replica may lack records that are eligible for removal.

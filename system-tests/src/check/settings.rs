@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use crate::operator::{Change, Effect, Entry};
+use crate::clients::operator::{Change, Effect, Entry};
 
 /// A topic config, and the sources of its default value.
 pub(super) struct Property {

@@ -68,7 +68,7 @@ fn lost_offsets(findings: &[Finding]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::RecordId;
+    use crate::clients::workload::RecordId;
 
     #[test]
     fn thousands_of_findings_take_a_few_short_lines() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::workload::{Outcome, Stamp};
+use crate::clients::workload::{Outcome, Stamp};
 
 const fn id(sequence: u64) -> RecordId {
     RecordId { producer: 0, sequence }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use super::{Anomaly, Index};
-use crate::workload::{Fate, History, RecordId, Sent};
+use crate::clients::workload::{Fate, History, RecordId, Sent};
 
 /// A producer and its transaction number.
 type Key = (u32, u32);
@@ -16,7 +16,7 @@ pub(super) fn intermediate(history: &History) -> Vec<Anomaly> {
         let last = open_until.entry(key).or_default();
         *last = (*last).max(sent.sent_at);
     }
-    let check_read = |read: &crate::workload::Read| {
+    let check_read = |read: &crate::clients::workload::Read| {
         let stamp = read.stamp?;
         let open_until = open_until.get(&(stamp.id.producer, stamp.transaction?))?;
         (read.read_at < *open_until).then_some(Anomaly::Intermediate {

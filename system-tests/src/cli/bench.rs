@@ -11,7 +11,7 @@ use super::TargetName;
 use super::run::cast;
 use crate::bench::{self, GroupPlan, Plan, Selection, Solo, Stored};
 use crate::cluster::{MIB, RunFolder};
-use crate::view::View;
+use crate::report::view::View;
 
 /// Measures brokers side by side. The data is in $TMPDIR: name a tmpfs there, or the disk is measured too.
 #[derive(Debug, Args)]

@@ -11,8 +11,8 @@ use super::{files, up};
 use crate::chaos::{self, Recording};
 use crate::cluster::{Features, Layout};
 use crate::report::TestOutcome;
+use crate::report::view::View;
 use crate::scenario::{Options, Suite};
-use crate::view::View;
 use crate::wait;
 
 #[derive(Debug, Args)]

@@ -23,9 +23,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use signal_hook::consts::TERM_SIGNALS;
 use signal_hook::iterator::Signals;
 
-use crate::backend::{self, Backend, Loopback, Namespaces, Ssh};
 use crate::cluster::RunFolder;
-use crate::sabotage::{self, Bug};
+use crate::cluster::backend::{self, Backend, Loopback, Namespaces, Ssh};
+use crate::proxy::sabotage::{self, Bug};
 use crate::{report, scenario, wait};
 
 /// How long after a termination signal the process is forced to exit. A running scenario's watchdog has a shorter

@@ -1,10 +1,10 @@
 //! The output of `system-tests run` while scenarios run.
 
 use super::verdict;
+use crate::cluster::target::ClusterSpec;
+use crate::report::view::{Overview, View};
 use crate::report::{RunRecord, ScenarioRecord};
 use crate::scenario::Observer;
-use crate::target::ClusterSpec;
-use crate::view::{Overview, View};
 
 /// Prints a line for each scenario as it ends, and its steps if it failed.
 pub(super) struct Progress {

@@ -12,13 +12,13 @@ use clap::Args;
 
 use super::progress::Progress;
 use super::{BackendName, Machines, TargetName, files, jobs, verdict};
-use crate::backend::{Backend, Filesystem, RealFilesystems};
-use crate::directories::{cache_dir, cargo_target_directory};
+use crate::cluster::backend::{Backend, Filesystem, RealFilesystems};
+use crate::cluster::directories::{cache_dir, cargo_target_directory};
+use crate::cluster::target::{ApacheKafka, Build, ClusterSpec, Plimsoll};
 use crate::plan::Plan;
-use crate::sabotage::Bug;
+use crate::proxy::sabotage::Bug;
+use crate::report::view::View;
 use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
-use crate::target::{ApacheKafka, Build, ClusterSpec, Plimsoll};
-use crate::view::View;
 use crate::{session, wait};
 
 #[derive(Debug, Args)]

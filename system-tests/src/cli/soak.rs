@@ -13,11 +13,11 @@ use super::run::cast;
 use super::{TargetName, files, verdict};
 use crate::cluster::has_libfaketime;
 use crate::plan::Plan;
+use crate::proxy::sabotage::Bug;
 use crate::report::TestOutcome;
-use crate::sabotage::Bug;
+use crate::report::view::View;
 use crate::scenario::{Options, Suite};
 use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
-use crate::view::View;
 use crate::{report, soak, wait};
 
 /// How many consecutive seeds the soak tries before it gives up on finding one whose generated scenario satisfies

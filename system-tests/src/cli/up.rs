@@ -13,7 +13,7 @@ use super::TargetName;
 use super::run::cast;
 use crate::cluster::{Cluster, DIRECTORIES_MAX, Features, Layout, MIB, NODES_MAX, Node, RunFolder};
 use crate::plan::{ClusterShape, Plan};
-use crate::view::View;
+use crate::report::view::View;
 use crate::wait;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

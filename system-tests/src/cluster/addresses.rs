@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use super::link_proxy::LinkProxies;
 use super::properties::{CONTROLLER_ID, Properties};
 use super::{Cluster, Node};
-use crate::backend::Skip;
+use crate::cluster::backend::Skip;
 
 impl Node {
     /// An alternate IP address for the node, within the cluster's own loopback /24. `None` on other networks.

@@ -1,4 +1,4 @@
-//! Puts a proxy in front of each broker's client listener to inject [client faults](crate::client_faults).
+//! Puts a proxy in front of each broker's client listener to inject [client faults](crate::proxy::client_faults).
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use super::events::EventSource;
 use super::properties::{add_internal_listener, move_behind_proxy};
 use super::{Cluster, Node, proxy_runtime};
-use crate::client_faults::{self, ClientFault, Rules};
+use crate::proxy::client_faults::{self, ClientFault, Rules};
 
 /// The port of the plaintext-to-TLS forwarders in a secure cluster that has fault proxies. The proxies parse
 /// plaintext requests, so they sit in front of the forwarders.

@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use super::disk::FILLER_FILE;
 use super::properties::Properties;
 use super::{Cluster, Disk, Node, metrics, properties};
-use crate::backend::{Backend as _, Host, Loopback, Medium, Process, Skip};
-use crate::operator::Operator;
+use crate::clients::operator::Operator;
+use crate::cluster::backend::{Backend as _, Host, Loopback, Medium, Process, Skip};
 
 /// A clone of a node: a second process with the same node ID at a different address. The process is killed on drop.
 pub(crate) struct CopiedNode {

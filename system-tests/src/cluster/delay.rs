@@ -10,7 +10,7 @@ use anyhow::Context as _;
 
 use super::Node;
 use super::properties::{CONTROLLER_PORT, move_behind_proxy};
-use crate::backend::Skip;
+use crate::cluster::backend::Skip;
 
 const CHUNK_BYTES: usize = 64 << 10;
 const CHUNKS_IN_FLIGHT: usize = 256;

@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use super::events::EventSource;
 use super::rule_log::RuleLog;
-use crate::backend::{Host, Medium, Usage, Volume};
+use crate::cluster::backend::{Host, Medium, Usage, Volume};
 
 /// The filler file, which simulates another program that uses up the disk.
 pub(super) const FILLER_FILE: &str = "not-the-brokers.bin";

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use rustix::process::Signal;
 
 use super::Node;
-use crate::backend::Process;
+use crate::cluster::backend::Process;
 use crate::report::{EventKind, EventLog, Recorder, Subject};
 
 /// The polling interval for detecting unexpected process exits.
@@ -187,11 +187,11 @@ mod tests {
     use std::process::Command;
 
     use super::*;
-    use crate::backend::{Backend as _, Loopback};
+    use crate::clients::workload::Clock;
+    use crate::cluster::backend::{Backend as _, Loopback};
     use crate::report::ScenarioRecord;
-    use crate::view::View;
+    use crate::report::view::View;
     use crate::wait::{self, Probe, TIMEOUT};
-    use crate::workload::Clock;
 
     fn source() -> (EventSource, Arc<Recorder>) {
         let recorder = Arc::new(Recorder::new(Clock::start(), View::silent(), ScenarioRecord::default()));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::backend::Medium;
+use crate::cluster::backend::Medium;
 
 /// One mebibyte.
 pub const MIB: u64 = 1 << 20;

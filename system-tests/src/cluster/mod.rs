@@ -1,9 +1,11 @@
 //! Clusters of broker processes, in which each directory is a filesystem with a quota.
 
 mod addresses;
+pub mod backend;
 mod client_proxies;
 mod copies;
 mod delay;
+pub(crate) mod directories;
 mod disk;
 mod events;
 mod layout;
@@ -17,6 +19,7 @@ mod remote_store;
 mod rule_log;
 mod run_folder;
 mod secure;
+pub mod target;
 mod wall_clock;
 mod watch;
 
@@ -39,11 +42,12 @@ pub(crate) use remote_store::{RemoteStore, StoreKind};
 pub(crate) use rule_log::RULE_CHECK;
 pub use run_folder::RunFolder;
 
-pub use crate::backend::Usage;
-use crate::backend::{Host, Link, Skip};
-use crate::operator::{Journal, Operator};
+use crate::clients::operator::{Journal, Operator};
+pub use crate::cluster::backend::Usage;
+use crate::cluster::backend::{Host, Link, Skip};
+use crate::cluster::target::{ClusterSpec, Target};
+pub use crate::report::tail;
 use crate::report::{Recorder, Subject};
-use crate::target::{ClusterSpec, Target};
 use crate::wait::{self, Probe, TIMEOUT};
 use client_proxies::{ClientProxies, FORWARDER_PORT};
 use events::EventSource;
@@ -507,11 +511,4 @@ fn proxy_runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 fn random_id() -> String {
     use rand::distr::{Alphanumeric, SampleString as _};
     Alphanumeric.sample_string(&mut rand::rng(), 21) + "A"
-}
-
-/// The last lines of a log.
-#[must_use]
-pub fn tail(log: &str, lines: usize) -> String {
-    let all: Vec<_> = log.lines().collect();
-    all.get(all.len().saturating_sub(lines)..).unwrap_or_default().join("\n")
 }

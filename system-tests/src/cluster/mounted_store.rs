@@ -10,7 +10,7 @@ use super::events::EventSource;
 use super::rule_log::RuleLog;
 use super::run_folder::detach;
 use super::{Disk, MIB};
-use crate::backend::{Backend as _, Host, Loopback, Medium};
+use crate::cluster::backend::{Backend as _, Host, Loopback, Medium};
 use crate::wait::{self, Probe, TIMEOUT};
 
 const SIZE_BYTES: u64 = 4096 * MIB;

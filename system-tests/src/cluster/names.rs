@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::Context as _;
 
 use super::{Cluster, Node};
-use crate::backend::Link;
+use crate::cluster::backend::Link;
 
 const FILE: &str = "hosts";
 

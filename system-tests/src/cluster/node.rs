@@ -15,8 +15,8 @@ use super::disk::{Disk, Suspension};
 use super::events::EventSource;
 use super::wall_clock::WallClock;
 use super::{metrics, names, properties};
-use crate::backend::{Host, Link, Process, Skip};
-use crate::target::Target;
+use crate::cluster::backend::{Host, Link, Process, Skip};
+use crate::cluster::target::Target;
 use crate::wait::{self, TIMEOUT, WaitError};
 
 /// The interval at which a process is checked for exit.

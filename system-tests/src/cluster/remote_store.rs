@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use rustix::process::Signal;
 
 use super::{Cluster, Disk, Layout, MIB};
-use crate::backend::{Backend as _, Loopback, Medium, Process, Skip};
+use crate::cluster::backend::{Backend as _, Loopback, Medium, Process, Skip};
 use crate::report::{Recorder, Subject};
 use crate::wait::{self, Probe, TIMEOUT};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 
-use crate::backend::{Host, Skip};
+use crate::cluster::backend::{Host, Skip};
 
 const FILE: &str = "clock";
 

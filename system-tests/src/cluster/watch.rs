@@ -9,8 +9,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use super::{Node, metrics};
-use crate::backend::Volume;
-use crate::operator::Operator;
+use crate::clients::operator::Operator;
+use crate::cluster::backend::Volume;
 use crate::report::Recorder;
 
 const DISK_INTERVAL: Duration = Duration::from_millis(200);

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use super::notation::{self, select};
 use super::script::Listener;
 use super::session::{Client, errors};
+use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Cluster, Layout, RunFolder};
-use crate::target::ClusterSpec;
+use crate::protocol::notation::{self, select};
 
 /// A dummy topic ID for the request that makes the share coordinator load.
 const WARM_UP_TOPIC_ID: &str = "d2FybS11cC10b3BpYy1pZA";

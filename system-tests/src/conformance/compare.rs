@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::notation;
+use crate::protocol::notation;
 
 /// Fields that identify an element of a list.
 const KEYS: [&str; 16] = [

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::compare::{self, Difference};
 use super::listed::List;
-use super::notation;
 use super::script::{Sequence, Step};
+use crate::protocol::notation;
 
 /// The number of characters of a request or response that a report shows.
 const SHOWN_CHARACTERS: usize = 700;

@@ -5,8 +5,6 @@ mod cluster;
 mod compare;
 mod finding;
 mod listed;
-mod notation;
-pub(crate) mod protocol;
 mod recording;
 mod runner;
 mod script;

@@ -8,8 +8,8 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use super::compare::without_messages;
-use super::notation;
 use super::script::{Sequence, Step};
+use crate::protocol::notation;
 
 const HEADER: &str =
     "# Apache Kafka's normalized responses, written by `system-tests conformance --record`.\n";

@@ -8,11 +8,11 @@ use serde_json::Value;
 use super::broker::Broker;
 use super::cluster::TestCluster;
 use super::compare::without_messages;
-use super::notation;
 use super::recording::Recordings;
 use super::script::{Listener, Scope, Sequence};
 use super::session::{self, Client};
-use crate::target::ClusterSpec;
+use crate::cluster::target::ClusterSpec;
+use crate::protocol::notation;
 
 /// One of the two broker implementations being compared: Apache Kafka or Plimsoll.
 pub(super) struct Implementation<'a> {

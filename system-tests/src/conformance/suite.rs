@@ -17,7 +17,7 @@ use super::runner::{Implementation, Runner, Source};
 use super::script::{Library, Scope, Sequence};
 use super::worker::{self, Jobs, Worker};
 use crate::cluster::Layout;
-use crate::target::{ApacheKafka, ClusterSpec, Plimsoll};
+use crate::cluster::target::{ApacheKafka, ClusterSpec, Plimsoll};
 use crate::wait::{self, Probe};
 
 /// The maximum number of concurrent Plimsoll clusters. Cluster tests spend most of their time waiting.

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::finding::Lists;
 use super::listed::List;
-use super::protocol;
 use super::script::{Library, Listener, Sequence};
+use crate::protocol;
 
 /// Security APIs, which the test cases cover in only one version because the test brokers have security disabled.
 const SECURITY: [&str; 5] = ["Sasl", "Acls", "DelegationToken", "Scram", "ClientQuotas"];

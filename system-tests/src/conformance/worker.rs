@@ -9,7 +9,8 @@ use super::compare::without_messages;
 use super::finding::{Finding, Lists};
 use super::runner::Runner;
 use super::script::{Scope, Sequence, Step};
-use super::{notation, shrink};
+use super::shrink;
+use crate::protocol::notation;
 
 /// The maximum number of times that a test is run on Kafka. Kafka's responses can vary, so a mismatch with Plimsoll
 /// is retried before it is reported.

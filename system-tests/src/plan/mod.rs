@@ -17,9 +17,9 @@ pub(crate) use read::{parse, parse_step, parse_strictly, read_text};
 
 use crate::action::{Action, DiskAction, NodeAction, Settings};
 use crate::audit::{Expectation, Input};
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{GroupType, Load};
 use crate::cluster::{Features, Layout, MIB};
-use crate::operator::NewTopic;
-use crate::workload::{GroupType, Load};
 
 /// The version of the file format that this release writes.
 const VERSION: u32 = 2;

@@ -8,7 +8,7 @@ use toml::Value;
 
 use super::{CommandLine, Condition, Plan, PlanStep, Start, Task, VERSION};
 use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, Settings, TopicAction};
-use crate::client_faults::{ClientFault, Effect};
+use crate::proxy::client_faults::{ClientFault, Effect};
 
 /// The lines of a TOML table, in the order in which they are set.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::tail;
+use super::tail;
 
 const OUTPUT_LINES: usize = 40;
 const OUTPUT_BYTES: u64 = 16 << 10;

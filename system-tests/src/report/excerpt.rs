@@ -73,6 +73,13 @@ fn wrap(mut rest: &str, width: usize, rows_max: usize) -> Vec<String> {
     rows
 }
 
+/// The last lines of a log.
+#[must_use]
+pub fn tail(log: &str, lines: usize) -> String {
+    let all: Vec<_> = log.lines().collect();
+    all.get(all.len().saturating_sub(lines)..).unwrap_or_default().join("\n")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,9 +12,11 @@ mod recorder;
 mod tests;
 mod throughput;
 mod timeline;
+pub mod view;
 
 pub(crate) use applications::TrafficSample;
 pub(crate) use events::{EventKind, EventLog, RunEvents, Subject};
+pub use excerpt::tail;
 pub(crate) use excerpt::terminal_text;
 pub(crate) use folder::write_with_events;
 pub use folder::{read, write};

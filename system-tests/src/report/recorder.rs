@@ -12,9 +12,9 @@ use super::events::{Ballasts, Event, EventKind, EventLog, Subject};
 use super::excerpt::terminal_text;
 use super::record::{DiskSeries, LoadSeries, ScenarioRecord, Step, TestOutcome, split_partition};
 use super::throughput::Throughput;
-use crate::view::View;
+use crate::clients::workload::{Clock, Load, Outcome, Written};
+use crate::report::view::View;
 use crate::wait::{WaitError, is_interrupted};
-use crate::workload::{Clock, Load, Outcome, Written};
 
 /// Collects a scenario's steps and measurements for the report. Shared by the scenario and the threads that
 /// monitor its cluster.

@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicU64;
 
 use super::events::Event;
 use super::*;
-use crate::view::View;
+use crate::clients::workload::{Clock, Load};
+use crate::report::view::View;
 use crate::wait::{self, Probe, TIMEOUT};
-use crate::workload::{Clock, Load};
 
 fn scenario(name: &str) -> ScenarioRecord {
     ScenarioRecord {

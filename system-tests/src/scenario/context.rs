@@ -7,14 +7,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use super::problems::none_of;
-use crate::backend::Loopback;
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::{Clock, Group, Load, LoadOptions, Producers, Written};
+use crate::cluster::backend::Loopback;
+use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Cluster, Features, Layout};
-use crate::operator::{NewTopic, PartitionView};
+use crate::report::view::View;
 use crate::report::{Recorder, ScenarioRecord};
-use crate::target::ClusterSpec;
-use crate::view::View;
 use crate::wait::{self, Probe};
-use crate::workload::{Clock, Group, Load, LoadOptions, Producers, Written};
 
 /// The cluster spec, working directory and result recorder of one scenario.
 #[derive(Debug)]

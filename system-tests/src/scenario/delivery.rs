@@ -4,9 +4,9 @@ use anyhow::{Context as _, ensure};
 
 use super::TestContext;
 use crate::check::{self, Finding, Rules};
+use crate::clients::workload::{Group, GroupType, History, READS_MAX, Read, RecordId, Written};
 use crate::cluster::Cluster;
 use crate::wait::{self, Probe, WaitError};
-use crate::workload::{Group, GroupType, History, READS_MAX, Read, RecordId, Written};
 
 /// The topic of the committed offsets.
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -3,10 +3,10 @@
 use anyhow::Context as _;
 
 use super::TestContext;
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::{Load, Producers};
 use crate::cluster::{Cluster, Disk, Node};
-use crate::operator::{NewTopic, PartitionView};
 use crate::wait::Probe;
-use crate::workload::{Load, Producers};
 
 /// A topic with one replica on each node, used to fill the remaining free space.
 pub(crate) const PADDING: &str = "padding";

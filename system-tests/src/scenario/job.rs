@@ -12,12 +12,12 @@ use parking_lot::Mutex;
 
 use super::results::Results;
 use super::{TestContext, watchdog};
-use crate::backend::Skip;
+use crate::clients::workload::Clock;
+use crate::cluster::backend::Skip;
+use crate::cluster::target::ClusterSpec;
+use crate::report::view::View;
 use crate::report::{Recorder, ScenarioRecord, TestOutcome, terminal_text};
-use crate::target::ClusterSpec;
-use crate::view::View;
 use crate::wait::WaitError;
-use crate::workload::Clock;
 
 /// One scenario to run against one broker implementation.
 pub(crate) struct Job<'a, F> {

@@ -2,9 +2,9 @@
 //! reads them.
 
 use super::TestContext;
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{Group, Load, Producers};
 use crate::cluster::Cluster;
-use crate::operator::NewTopic;
-use crate::workload::{Group, Load, Producers};
 
 /// The name of the topic that the [`Orders`] workload uses.
 pub const ORDERS: &str = "orders";

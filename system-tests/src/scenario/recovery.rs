@@ -9,10 +9,10 @@ use super::TestContext;
 use super::problems::listed;
 use super::verify::unsettled;
 use crate::check::{self, Finding, Removals};
+use crate::clients::operator::{Operator, PartitionView, ReplicaReader};
+use crate::clients::workload::write_to_each;
 use crate::cluster::{Cluster, MIB, Node};
-use crate::operator::{Operator, PartitionView, ReplicaReader};
 use crate::wait::{self, Probe};
-use crate::workload::write_to_each;
 
 /// The space added to each disk before the recovery checks: more than any built-in scenario writes.
 const EXTRA_BYTES: u64 = 1024 * MIB;

@@ -3,9 +3,9 @@
 use anyhow::ensure;
 
 use super::TestContext;
+use crate::clients::workload::{Load, Written};
 use crate::cluster::{Cluster, tail};
 use crate::wait::{Probe, TIMEOUT};
-use crate::workload::{Load, Written};
 
 /// How many lines at the end of a node's log are searched for the reason why it refused to start.
 const REFUSAL_LINES: usize = 8;

@@ -13,9 +13,9 @@ use super::job::{Job, JobRunner, Observer};
 use super::results::Results;
 use super::{SLOWEST, Scenario, TestContext};
 use crate::cluster::RunFolder;
+use crate::cluster::target::ClusterSpec;
 use crate::report::RunRecord;
-use crate::target::ClusterSpec;
-use crate::view::View;
+use crate::report::view::View;
 use crate::wait;
 
 /// The options of a run.

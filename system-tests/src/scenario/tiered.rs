@@ -7,9 +7,9 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 
 use super::TestContext;
-use crate::backend::Skip;
+use crate::clients::operator::NewTopic;
+use crate::cluster::backend::Skip;
 use crate::cluster::{Cluster, Layout, RemoteStore, StoreKind};
-use crate::operator::NewTopic;
 use crate::wait::Probe;
 
 /// A cluster and its remote store. The store is declared last so that it outlives the cluster.

@@ -8,12 +8,12 @@ use anyhow::{Context as _, bail, ensure};
 use super::TestContext;
 use super::problems::listed;
 use crate::check::{self, Finding, NodeSettings, Removals, Rules};
-use crate::cluster::Cluster;
-use crate::operator::{Change, PartitionOffsets};
-use crate::wait::{self, Probe};
-use crate::workload::{
+use crate::clients::operator::{Change, PartitionOffsets};
+use crate::clients::workload::{
     FINAL_READER, Fate, History, HistoryFull, Keys, RECORDS_MAX, Read, Written, read_records,
 };
+use crate::cluster::Cluster;
+use crate::wait::{self, Probe};
 
 /// The minimum timeout for reading a topic back at the end of a scenario.
 const READ_TIMEOUT_MIN: Duration = Duration::from_secs(60);

@@ -1,10 +1,10 @@
 //! Starts producers and consumer groups, and lets a scenario declare expected data loss to the history checker.
 
 use super::TestContext;
+use crate::clients::operator::Change;
+use crate::clients::workload::{Group, GroupType, Load, LoadOptions, Producers};
 use crate::cluster::Cluster;
-use crate::operator::Change;
 use crate::wait::Probe;
-use crate::workload::{Group, GroupType, Load, LoadOptions, Producers};
 
 const SHARE_CONFIGS: &[(&str, &str)] = &[
     ("share.auto.offset.reset", "earliest"),

@@ -1,10 +1,10 @@
 //! Tests a node whose disks are repeatedly filled to the last byte by another program.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Cluster, Disk, Layout};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "another-program-fills",

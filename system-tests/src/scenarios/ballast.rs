@@ -3,11 +3,11 @@
 
 use anyhow::{Context as _, ensure};
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Cluster, Disk, Layout, MIB};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::{Probe, TIMEOUT};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "ballast",

@@ -1,10 +1,10 @@
 //! Tests that log compaction resumes after the disk has been temporarily full.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{Load, LoadOptions};
 use crate::cluster::{Layout, Node};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::{Load, LoadOptions};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "compaction-resumes",

@@ -1,9 +1,9 @@
 //! The disk that holds `__consumer_offsets` and `__transaction_state` fills up.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{Group, Load};
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
-use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "coordinators-fill",

@@ -1,9 +1,9 @@
 //! Tests how a node handles one corrupt byte in the middle of its metadata log.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Written;
 use crate::cluster::{Cluster, Layout};
-use crate::operator::NewTopic;
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
-use crate::workload::Written;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "damaged-metadata",

@@ -1,10 +1,10 @@
 //! An operator deletes a full topic's records, and keeps the topic.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "delete-records-frees",

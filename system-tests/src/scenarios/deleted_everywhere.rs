@@ -1,10 +1,10 @@
 //! A script runs `rm -rf` on the disks of every node.
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::TIMEOUT;
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "deleted-everywhere",

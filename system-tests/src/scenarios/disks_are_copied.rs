@@ -2,8 +2,8 @@
 
 use anyhow::ensure;
 
+use crate::clients::operator::{NewTopic, PartitionView};
 use crate::cluster::{Cluster, CopiedNode, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 

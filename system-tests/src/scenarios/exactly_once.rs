@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::{Fate, History, Load, Outcome, Pipeline, Read, Sent, Written, read_all};
 use crate::cluster::{Cluster, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::{Fate, History, Load, Outcome, Pipeline, Read, Sent, Written, read_all};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "exactly-once",

@@ -1,9 +1,9 @@
 //! Only one of five combined broker and controller nodes is healthy.
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "five-nodes",

@@ -4,11 +4,11 @@ use std::ops::Range;
 
 use anyhow::ensure;
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{Group, Load, OpenTransactions};
 use crate::cluster::{Cluster, Disk, Layout, MIB};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::{Group, Load, OpenTransactions};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "full-cluster-commits",

@@ -3,11 +3,11 @@
 use anyhow::ensure;
 
 use crate::check;
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{Group, Load};
 use crate::cluster::{Layout, MIB};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "full-cluster-drains",

@@ -1,10 +1,10 @@
 //! An empty broker joins a full cluster.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::NewTopic;
 use crate::scenario::{PADDING, Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "full-cluster-grows",

@@ -1,9 +1,9 @@
 //! Tests that consumers can read while every disk stays full.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
-use crate::workload::Load;
 
 pub(crate) const THREE_NODES: Scenario = Scenario {
     name: "full-cluster-reads",

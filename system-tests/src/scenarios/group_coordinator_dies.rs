@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Pipeline;
 use crate::cluster::{Cluster, Layout};
-use crate::operator::NewTopic;
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 use crate::wait::{self, Probe};
-use crate::workload::Pipeline;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "group-coordinator-dies",

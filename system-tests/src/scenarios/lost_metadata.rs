@@ -1,7 +1,7 @@
 //! The only controller loses its metadata log.
 
+use crate::clients::operator::NewTopic;
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {

@@ -3,8 +3,8 @@
 use anyhow::ensure;
 use kafka_protocol::error::ResponseError;
 
+use crate::clients::operator::{NewTopic, PartitionView};
 use crate::cluster::Layout;
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::{self, Probe};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "needed-node",

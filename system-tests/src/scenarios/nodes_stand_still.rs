@@ -2,8 +2,8 @@
 
 use rustix::process::Signal;
 
+use crate::clients::operator::{NewTopic, Operator, PartitionView};
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, Operator, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 

@@ -2,8 +2,8 @@
 
 use std::net::TcpStream;
 
+use crate::clients::operator::{NewTopic, PartitionView};
 use crate::cluster::{Cluster, Features, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 

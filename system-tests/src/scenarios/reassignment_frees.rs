@@ -1,9 +1,9 @@
 //! Replicas are moved away from a full node.
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "reassignment-frees",

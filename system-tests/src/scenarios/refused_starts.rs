@@ -3,8 +3,8 @@
 
 use anyhow::ensure;
 
+use crate::clients::operator::NewTopic;
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Cluster, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "restart-combinations",

@@ -1,10 +1,10 @@
 //! Tests changing the target replicas of an ongoing reassignment while the only in-sync replica is one that the
 //! reassignment added.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "retargeted-reassignment",

@@ -1,9 +1,9 @@
 //! Tests that shortening a topic's retention frees space after the topic has filled the disk.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "retention-frees",

@@ -1,11 +1,11 @@
 //! Tests that retention frees space when the disks of all replicas are full and all records are still in active
 //! segments.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "retention-frees-replicas",

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
+use crate::clients::operator::NewTopic;
 use crate::cluster::{DelayProxy, Layout};
-use crate::operator::NewTopic;
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {

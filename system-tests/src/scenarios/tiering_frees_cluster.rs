@@ -1,10 +1,10 @@
 //! Tiered storage is enabled on a full cluster.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB, StoreKind};
-use crate::operator::NewTopic;
 use crate::scenario::{PADDING, Scenario, TestContext, Tier, TieredCluster};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const DIRECTORY: Scenario = Scenario {
     name: "tiering-frees-cluster",

@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, ensure};
 
+use crate::clients::operator::NewTopic;
 use crate::cluster::{Layout, StoreKind};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier, TieredCluster};
 use crate::wait::Probe;
 

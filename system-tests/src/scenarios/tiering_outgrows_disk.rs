@@ -1,9 +1,9 @@
 //! Tests that tiered storage lets a topic grow far larger than the local disk.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB, StoreKind};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier, TieredCluster};
-use crate::workload::Load;
 
 pub(crate) const DIRECTORY: Scenario = Scenario {
     name: "tiering-outgrows-disk",

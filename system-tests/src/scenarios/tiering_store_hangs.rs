@@ -1,10 +1,10 @@
 //! The remote store is down until the disks fill.
 
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 use crate::cluster::{Cluster, Layout, MIB, StoreKind};
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier, TieredCluster};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const DIRECTORY: Scenario = Scenario {
     name: "tiering-store-hangs",

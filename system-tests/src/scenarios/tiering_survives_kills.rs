@@ -1,10 +1,10 @@
 //! Tests broker kills and leader changes while segments are being uploaded to remote storage.
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Layout, MIB, StoreKind};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier, TieredCluster};
 use crate::wait::Probe;
-use crate::workload::Load;
 
 pub(crate) const DIRECTORY: Scenario = Scenario {
     name: "tiering-survives-kills",

@@ -2,10 +2,10 @@
 
 use anyhow::Context as _;
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::{Group, Load};
 use crate::cluster::{Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{Scenario, TestContext, Tier};
-use crate::workload::{Group, Load};
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "transactions-survive",

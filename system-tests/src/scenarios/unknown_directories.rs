@@ -1,7 +1,7 @@
 //! Tests a broker that restarts with directories on its disk that the cluster metadata does not list.
 
+use crate::clients::operator::NewTopic;
 use crate::cluster::Layout;
-use crate::operator::NewTopic;
 use crate::scenario::{Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {

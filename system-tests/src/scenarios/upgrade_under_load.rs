@@ -1,10 +1,10 @@
 //! A rolling upgrade from the previous release.
 
+use crate::clients::operator::{NewTopic, PartitionView};
+use crate::clients::workload::Load;
 use crate::cluster::{Cluster, Layout, MIB};
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
 use crate::wait::TIMEOUT;
-use crate::workload::Load;
 
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "upgrade-under-load",

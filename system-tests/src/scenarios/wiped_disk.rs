@@ -1,7 +1,7 @@
 //! Both replicas crash, and the follower returns with an empty disk.
 
+use crate::clients::operator::{NewTopic, PartitionView};
 use crate::cluster::Layout;
-use crate::operator::{NewTopic, PartitionView};
 use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
 
 pub(crate) const SCENARIO: Scenario = Scenario {

@@ -8,8 +8,8 @@ use anyhow::{Context as _, bail};
 use super::Session;
 use crate::action::Disks;
 use crate::audit::Offsets;
+use crate::clients::operator::{Operator, PartitionView};
 use crate::cluster::Cluster;
-use crate::operator::{Operator, PartitionView};
 use crate::plan::Condition;
 use crate::wait::{self, Probe};
 

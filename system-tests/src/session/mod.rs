@@ -12,12 +12,12 @@ use anyhow::{Context as _, ensure};
 
 use crate::action::Injector;
 use crate::audit::{Auditor, Feeder};
+use crate::clients::workload::{Group, GroupType, LoadOptions, Producers};
 use crate::cluster::{Cluster, Node};
 use crate::plan::{Condition, Consumer, Plan, PlanStep, Start, Task};
 use crate::report::{EventKind, Subject};
 use crate::scenario::TestContext;
 use crate::wait::{self, WaitError};
-use crate::workload::{Group, GroupType, LoadOptions, Producers};
 use application::{Launcher, Program};
 
 /// The interval at which processes are checked between steps.

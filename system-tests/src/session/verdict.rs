@@ -6,10 +6,10 @@ use anyhow::{bail, ensure};
 
 use super::Session;
 use crate::action::{Action, DiskAction, NodeAction, Nodes};
-use crate::operator::Change;
+use crate::clients::operator::Change;
+use crate::clients::workload::Written;
 use crate::plan::{Condition, Plan, Producer, Task};
 use crate::scenario::OFFSETS_TOPIC;
-use crate::workload::Written;
 
 /// The number of further records that each producer must get acknowledged after the faults end, to show that writes
 /// have resumed. A producer that sends fewer than this per second needs only one second's worth.

@@ -6,11 +6,11 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use super::Feature;
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{GroupType, Load};
 use crate::cluster::MIB;
-use crate::operator::NewTopic;
 use crate::plan::{ClusterShape, Consumer, Plan, Producer};
 use crate::step::{FLOOD, flooding};
-use crate::workload::{GroupType, Load};
 
 /// The topic for idempotent producers and consumer groups.
 pub(super) const ORDERS: &str = "orders";

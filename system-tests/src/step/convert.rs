@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::{FLOOD, Place, Script, Step, flood, flooding};
 use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND, TopicAction};
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{GroupType, Load};
 use crate::cluster::MIB;
-use crate::operator::NewTopic;
 use crate::plan::{ClusterShape, Consumer, Plan, PlanStep, Producer, Start, Task};
-use crate::workload::{GroupType, Load};
 
 /// The pause after each step. It is fixed because there is no way to observe that a fault has taken full effect.
 const STEP_PAUSE: Duration = Duration::from_secs(2);

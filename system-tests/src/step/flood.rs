@@ -1,7 +1,7 @@
 //! Defines the `flood` topic and its producer workload, whose purpose is to fill the brokers' disks.
 
-use crate::operator::NewTopic;
-use crate::workload::Load;
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::Load;
 
 pub(crate) const FLOOD: &str = "flood";
 const PARTITIONS: i32 = 3;

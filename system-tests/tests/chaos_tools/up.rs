@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use quotafs::control::{Client, Request, socket_of};
 use quotafs::quota::Limits;
 use rustix::process::{Pid, Signal, kill_process};
-use system_tests::operator::Operator;
+use system_tests::clients::operator::Operator;
 use system_tests::wait::{self, Probe, TIMEOUT};
 
 use super::{RUNNER, wait_for_text};

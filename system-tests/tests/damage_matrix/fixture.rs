@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use rdkafka::producer::{BaseProducer, Producer as _};
+use system_tests::clients::operator::NewTopic;
+use system_tests::cluster::target::{ClusterSpec, Plimsoll};
 use system_tests::cluster::{Cluster, Layout, Node, RunFolder};
-use system_tests::operator::NewTopic;
-use system_tests::target::{ClusterSpec, Plimsoll};
 use system_tests::wait::{self, Probe, TIMEOUT};
 
 use super::damage::Damage;

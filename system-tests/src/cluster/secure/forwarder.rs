@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::{APPLICATION, OPERATOR, password_of};
-use crate::operator::{CLIENT_ID, encode};
+use crate::clients::operator::{CLIENT_ID, encode};
 
 const BUFFER_BYTES: usize = 64 << 10;
 /// The default of `socket.request.max.bytes`.

@@ -6,8 +6,8 @@ use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use super::{FOLLOWER, LEADER};
-use crate::conformance::notation::select;
 use crate::conformance::session::{Client, errors};
+use crate::protocol::notation::select;
 
 /// The coordinators' topics, with one partition each.
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];

@@ -14,8 +14,8 @@ use rustix::process::Signal;
 use super::broker::{Broker, Process};
 use super::script::Operation;
 use super::session::Client;
+use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Layout, Node};
-use crate::target::ClusterSpec;
 use crate::wait::{self, Probe, TIMEOUT};
 use coordinators::Coordinators;
 

@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom as _;
 
 use super::source::{BlockKind, Line};
 use super::{Library, Step, identifier};
-use crate::conformance::notation;
+use crate::protocol::notation;
 
 /// The maximum nesting depth of macros and constants, which catches recursive definitions.
 const MAX_DEPTH: usize = 16;

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, bail, ensure};
 
-use super::notation;
+use crate::protocol::notation;
 use expand::{Bindings, Expander};
 pub(super) use operation::Operation;
 use source::{Block, BlockKind};

@@ -5,7 +5,7 @@ use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use serde_json::{Value, json};
 
 use super::Request;
-use crate::conformance::protocol::{Field, Kind, ZERO_UUID};
+use crate::protocol::{Field, Kind, ZERO_UUID};
 
 /// Request fields that are never mutated, because a different value could affect concurrent tests or start background
 /// work that no later step waits for. For example, an unknown config operation or a null config value makes Kafka's

@@ -8,9 +8,9 @@ use anyhow::{Context as _, bail, ensure};
 use serde_json::Value;
 
 use super::Operation;
-use crate::conformance::notation;
-use crate::conformance::protocol::{self, Api};
 use crate::conformance::session::Variables;
+use crate::protocol::notation;
+use crate::protocol::{self, Api};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Listener {

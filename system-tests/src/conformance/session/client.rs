@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::connection::{Connection, RESPONSE_TIMEOUT, Received};
 use super::{Variables, errors};
 use crate::conformance::cluster::LEADER;
-use crate::conformance::notation::{self, select};
-use crate::conformance::protocol;
+use crate::protocol;
+use crate::protocol::notation::{self, select};
 use crate::wait;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::{Client, Variables, errors};
-use crate::conformance::notation::select;
 use crate::conformance::script::Request;
+use crate::protocol::notation::select;
 
 /// The APIs whose response may come before the broker has applied the change.
 const CHANGING_METADATA: [&str; 12] = [

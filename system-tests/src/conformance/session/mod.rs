@@ -16,9 +16,9 @@ use serde_json::{Value, json};
 
 use super::broker::Broker;
 use super::cluster::TestCluster;
-use super::notation::select;
-use super::protocol;
 use super::script::{Action, Listener, Operation, Request, Step};
+use crate::protocol;
+use crate::protocol::notation::select;
 use crate::wait;
 pub(super) use client::Client;
 use connection::{Connection, RESPONSE_TIMEOUT, Received};

@@ -8,9 +8,9 @@ use super::UNMET;
 use super::variables::{Variables, now_ms};
 use crate::conformance::broker::Broker;
 use crate::conformance::compare::is_key;
-use crate::conformance::notation;
-use crate::conformance::protocol::{Field, Kind, ZERO_UUID};
 use crate::conformance::script::Request;
+use crate::protocol::notation;
+use crate::protocol::{Field, Kind, ZERO_UUID};
 
 /// Fields whose values may differ between brokers, so only their presence is compared.
 const OPAQUE: [&str; 8] = [

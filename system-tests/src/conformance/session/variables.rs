@@ -6,8 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use crate::conformance::notation;
 use crate::conformance::script::identifier;
+use crate::protocol::notation;
 
 /// The variables that every sequence starts with.
 pub(crate) const PREDEFINED: [&str; 6] = ["now", "cluster", "dir0", "dir1", "host", "port"];

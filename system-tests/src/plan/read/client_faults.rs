@@ -3,9 +3,9 @@
 use super::fields::{Field, Fields, Result};
 use super::topic_name;
 use crate::action::Action;
-use crate::client_faults::{ClientFault, Effect, ErrorCode, api_name, names_topics, refusable_apis};
-use crate::operator::CLIENT_ID;
+use crate::clients::operator::CLIENT_ID;
 use crate::plan::{Condition, Plan, Task};
+use crate::proxy::client_faults::{ClientFault, Effect, ErrorCode, api_name, names_topics, refusable_apis};
 
 const COUNT_MAX: u32 = 1_000_000_000;
 

@@ -6,9 +6,9 @@ use rdkafka::error::KafkaError;
 use super::fields::{Field, Fields, Result};
 use super::properties::topic_problem;
 use super::{name, node_ids, topic_name};
-use crate::operator::NewTopic;
+use crate::clients::operator::NewTopic;
+use crate::clients::workload::{GroupType, Load};
 use crate::plan::{Application, CommandLine, Consumer, Plan, Producer};
-use crate::workload::{GroupType, Load};
 
 pub(super) const PARTITIONS_MAX: i32 = 10_000;
 /// The maximum number of clients in a workload, limited because each client runs several threads.

@@ -1,0 +1,71 @@
+//! The broker bugs that the test runner can simulate to verify its own checks.
+
+use std::io;
+use std::sync::Arc;
+
+use clap::ValueEnum;
+
+use super::{Buggy, Sabotage};
+use crate::cluster::target::ClusterSpec;
+
+/// A simulated broker bug, used to prove that the test runner's checks can fail. A superset of [`Sabotage`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum Bug {
+    /// It acknowledges some records and drops them.
+    Loses,
+    /// It appends some records out of order.
+    Reorders,
+    /// It writes some records twice.
+    Repeats,
+    /// It does not give up its ballast.
+    KeepsBallast,
+    /// It ends when a directory is full.
+    Halts,
+    /// A partition that was on a full directory stays without a leader.
+    NeverReturns,
+    /// It deletes the oldest records without a reason, and moves the log start offset.
+    LosesHead,
+    /// From some point on it acknowledges every record, and writes none.
+    LosesTail,
+    /// It sends its followers other values than it has.
+    Diverges,
+    /// It drops every record of one key, the last one too.
+    DropsKey,
+    /// It drops tombstones and keeps the values before them.
+    DropsTombstones,
+    /// It stores lower offsets than groups commit.
+    RewindsOffsets,
+    /// Its last stable offset stays behind the high watermark.
+    HoldsStableOffset,
+    /// It does not deliver some records to the members of groups.
+    Withholds,
+    /// It refuses all writes to partition 1 of each topic.
+    RefusesWrites,
+    /// It never reports a follower as in sync.
+    NeverRejoins,
+}
+
+impl From<Sabotage> for Bug {
+    fn from(sabotage: Sabotage) -> Self {
+        match sabotage {
+            Sabotage::Loses => Self::Loses,
+            Sabotage::Reorders => Self::Reorders,
+            Sabotage::Repeats => Self::Repeats,
+            Sabotage::KeepsBallast => Self::KeepsBallast,
+            Sabotage::Halts => Self::Halts,
+            Sabotage::NeverReturns => Self::NeverReturns,
+        }
+    }
+}
+
+impl ClusterSpec {
+    /// Puts each broker behind a proxy that simulates `bug`, if one is given. Unlike [`Self::sabotaged`], this
+    /// accepts every [`Bug`].
+    pub(crate) fn with_bug(mut self, bug: Option<Bug>) -> io::Result<Self> {
+        if let Some(bug) = bug {
+            self.brokers = Arc::new(Buggy::new(self.brokers, bug, std::env::current_exe()?));
+        }
+        Ok(self)
+    }
+}
