@@ -1,5 +1,5 @@
-//! The modules of `broker/src`, `storage/src/log` and `metadata/src/quorum` depend on each other in one
-//! direction only.
+//! The modules of `broker/src`, `storage/src/log`, `metadata/src/quorum` and `system-tests/src` depend on each other
+//! in one direction only.
 
 use std::path::{Path, PathBuf};
 
@@ -89,6 +89,26 @@ const QUORUM_LAYERS: &[&str] = &[
     "ids",
 ];
 
+/// The modules of the runner. Each may use only those after it.
+const RUNNER_LAYERS: &[&str] = &[
+    "cli",
+    "testbed",
+    "soak",
+    "chaos",
+    "scenarios",
+    "bench",
+    "conformance",
+    "engine",
+    "plan",
+    "cluster",
+    "check",
+    "report",
+    "clients",
+    "proxy",
+    "protocol",
+    "wait",
+];
+
 fn sources(path: &Path) -> Vec<PathBuf> {
     if path.is_file() {
         return vec![path.to_owned()];
@@ -109,7 +129,7 @@ fn assert_layered(directory: &str, parent: &str, layers: &[&str]) {
         exports.iter().find(|[_, names]| has_name(names)).and_then(|[module, _]| rank(module))
     };
 
-    for file in sources(&root) {
+    for file in sources(&root).into_iter().filter(|file| file.extension().is_some_and(|it| it == "rs")) {
         let relative = file.strip_prefix(&root).unwrap().with_extension("");
         let module = relative.iter().next().unwrap().to_str().unwrap();
         if ["lib", "main", "mod", "deprecated"].contains(&module) {
@@ -145,4 +165,9 @@ fn no_module_of_the_storage_log_uses_a_higher_layer() {
 #[test]
 fn no_module_of_the_quorum_uses_a_higher_layer() {
     assert_layered("metadata/src/quorum", "crate::quorum", QUORUM_LAYERS);
+}
+
+#[test]
+fn no_module_of_the_runner_uses_a_higher_layer() {
+    assert_layered("../system-tests/src", "crate", RUNNER_LAYERS);
 }

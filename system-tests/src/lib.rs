@@ -5,8 +5,6 @@
 #[macro_use(eprintln, print, println)]
 extern crate anstream;
 
-mod action;
-mod audit;
 pub mod bench;
 pub mod chaos;
 pub mod check;
@@ -15,15 +13,13 @@ pub mod clients;
 pub mod cluster;
 mod conformance;
 mod deprecated;
+pub mod engine;
 mod plan;
 mod protocol;
 pub mod proxy;
 pub mod report;
-pub mod scenario;
-mod scenarios;
-mod session;
+pub mod scenarios;
 pub mod soak;
-pub mod step;
 pub mod testbed;
 pub mod wait;
 

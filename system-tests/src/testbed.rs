@@ -21,15 +21,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 
-pub use crate::audit::Record;
-use crate::audit::Tail;
+pub use crate::clients::Record;
 use crate::cluster::target::{ClusterSpec, Plimsoll};
-use crate::cluster::{Features, Layout};
+use crate::engine::{Options, Run, Session, Suite, Tail};
 use crate::plan::{self, Plan};
 use crate::report::TestOutcome;
 use crate::report::view::View;
-use crate::scenario::{Options, Suite, TestContext};
-use crate::session::Session;
 use crate::wait::{self, Probe};
 
 /// A test fixture that starts a cluster from a scenario file, runs the file's steps, and then hands the cluster to
@@ -86,7 +83,14 @@ impl TestBed {
         let name = format!("plimsoll-failed-{}-{:08x}", suite.record().started_at_ms, rand::random::<u32>());
         suite.report_failures_in(std::env::temp_dir().join(name));
 
-        suite.run_as(&plan.name, &plan.description, |context| run_session(context, &plan, test))?;
+        // The test's steps are not known yet, so enable every kind of fault that needs no external tool.
+        let mut run = Run::new(plan.clone());
+        run.layout.links = true;
+        run.layout.power_loss = true;
+        run.features.client_proxies = true;
+        suite.run_as(&plan.name, &plan.description, |context| {
+            run.run_and(context, |session| test(&mut TestCluster { session }))
+        })?;
         match &suite.record().scenarios.last().context("the scenario has no verdict")?.verdict {
             TestOutcome::Held => Ok(()),
             TestOutcome::Failed(reason) => bail!("{reason}"),
@@ -95,38 +99,32 @@ impl TestBed {
     }
 }
 
-fn run_session(
-    context: &TestContext,
-    plan: &Plan,
-    test: impl FnOnce(&mut TestCluster<'_>) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    // The test's steps are not known yet, so enable every kind of fault that needs no external tool.
-    let layout = Layout { links: true, power_loss: true, ..plan.layout() };
-    let features = Features { client_proxies: true, ..plan.features() };
-    let mut cluster = context.cluster_with(&layout, plan.cluster.separate_controller, features)?;
-    let mut session = Session::start(context, &mut cluster, plan)?;
-    plan.steps.iter().try_for_each(|step| session.run_step(step))?;
-
-    let mut cluster = TestCluster { context, session, plan: plan.clone() };
-    test(&mut cluster)?;
-    let TestCluster { session, plan, .. } = cluster;
-    session.finish_as(&plan)
-}
-
 /// The running cluster of a [`TestBed`].
 pub struct TestCluster<'a> {
-    context: &'a TestContext,
-    session: Session<'a>,
-    /// The scenario's plan, extended with each step that the test has run so far. New steps are validated against it,
-    /// and the final checks use it to learn which faults were injected.
-    plan: Plan,
+    session: &'a mut dyn Running,
+}
+
+/// A [`Session`] without its lifetime, which a mutable reference could not shorten.
+trait Running {
+    fn session(&self) -> &Session<'_>;
+    fn step(&mut self, keys: &str) -> anyhow::Result<()>;
+}
+
+impl Running for Session<'_> {
+    fn session(&self) -> &Session<'_> {
+        self
+    }
+
+    fn step(&mut self, keys: &str) -> anyhow::Result<()> {
+        Session::step(self, keys)
+    }
 }
 
 impl TestCluster<'_> {
     /// The value of `bootstrap.servers` for clients.
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        self.session.injector.cluster.bootstrap()
+        self.session.session().cluster().bootstrap()
     }
 
     /// Runs one step, written in scenario file syntax as comma-separated TOML key-value pairs, such as
@@ -135,12 +133,10 @@ impl TestCluster<'_> {
     /// # Errors
     /// When the step is invalid or fails, or a node or an application has failed.
     pub fn step(&mut self, keys: &str) -> anyhow::Result<()> {
-        let step = plan::parse_step(keys, &self.plan)?;
-        let result = self.session.run_step(&step);
-        self.plan.steps.push(step);
+        let result = self.session.step(keys);
         // Tell the watchdog that the test is still running. After a failed step, it would otherwise expect
         // teardown and report a hang.
-        self.context.recorder().resume();
+        self.session.session().context.recorder().resume();
         result
     }
 
@@ -150,9 +146,10 @@ impl TestCluster<'_> {
     /// # Errors
     /// When a partition cannot be read within the step timeout.
     pub fn records(&self, topic: &str) -> anyhow::Result<Vec<Record>> {
-        let cluster = &*self.session.injector.cluster;
-        let records = wait::until(self.context.timeout(), || {
-            self.context.recorder().keep_alive();
+        let session = self.session.session();
+        let cluster = session.cluster();
+        let records = wait::until(session.context.timeout(), || {
+            session.context.recorder().keep_alive();
             let offsets = cluster.operator().partition_offsets(topic)?;
             let starts = offsets.iter().map(|(partition, offsets)| (*partition, offsets.start)).collect();
 

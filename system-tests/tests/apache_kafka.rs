@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use system_tests::cluster::target::{ApacheKafka, ClusterSpec};
+use system_tests::engine::{Options, Suite};
 use system_tests::report::TestOutcome;
 use system_tests::report::view::View;
-use system_tests::scenario::{self, Options, Suite};
+use system_tests::scenarios;
 
 /// The expected failure message when Apache Kafka exits because its last log directory is full.
 const EXITS: &str = "exited unexpectedly";
@@ -36,7 +37,7 @@ fn soak_apache_kafka_fails_each_scenario_for_the_expected_reason() -> anyhow::Re
     let patience = Duration::from_secs(90);
     let mut suite = Suite::new(Options { cast, seed: 1, patience, report: None, view: View::new() })?;
     for (name, reason) in REASONS {
-        let held = suite.run(scenario::find(name).with_context(|| format!("there is no {name}"))?)?;
+        let held = suite.run(scenarios::find(name).with_context(|| format!("there is no {name}"))?)?;
         let verdict = suite.record().scenarios.last().map(|scenario| &scenario.verdict);
         let found = verdict.and_then(TestOutcome::failure).unwrap_or_default();
         ensure!(!held && found.contains(reason), "{name} says something else of Apache Kafka:\n{found}");

@@ -9,9 +9,9 @@ use anyhow::{Context as _, anyhow, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use system_tests::cluster::Layout;
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
+use system_tests::engine::{Options, Suite};
 use system_tests::report;
 use system_tests::report::view::View;
-use system_tests::scenario::{Options, Suite};
 use system_tests::wait::{self, TIMEOUT};
 
 const RUNNER: &str = env!("CARGO_BIN_EXE_system-tests");

@@ -6,8 +6,8 @@ use std::process::Command;
 use quotafs::fault::{Effect, Rule};
 use system_tests::cluster::Layout;
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
+use system_tests::engine::{Options, Scenario, Suite, Tier};
 use system_tests::report::view::View;
-use system_tests::scenario::{Options, Scenario, Suite, Tier};
 use system_tests::wait::TIMEOUT;
 
 /// Runs `soak` with a list of known failures. Returns its exit code and everything that it printed.

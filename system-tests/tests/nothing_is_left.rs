@@ -9,9 +9,9 @@ use anyhow::{Context as _, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
 use system_tests::cluster::{Layout, Node};
+use system_tests::engine::{Options, Suite};
 use system_tests::report::TestOutcome;
 use system_tests::report::view::View;
-use system_tests::scenario::{Options, Suite};
 use system_tests::wait::{self, Probe, TIMEOUT};
 
 #[test]

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
+use system_tests::engine::{Options, Suite};
 use system_tests::proxy::sabotage::{Sabotage, Sabotaged};
 use system_tests::report::TestOutcome;
 use system_tests::report::view::View;
-use system_tests::scenario::{self, Options, Suite};
+use system_tests::scenarios;
 
 #[test]
 #[ignore = "long"]
@@ -53,7 +54,7 @@ fn catches(sabotage: Sabotage, name: &str, reason: &str) -> anyhow::Result<()> {
     let cast = ClusterSpec::new(Sabotaged { target: Arc::new(broker), sabotage, program });
     let patience = Duration::from_secs(60);
     let mut suite = Suite::new(Options { cast, seed: 1, patience, report: None, view: View::new() })?;
-    let held = suite.run(scenario::find(name).context("no such scenario")?)?;
+    let held = suite.run(scenarios::find(name).context("no such scenario")?)?;
     ensure!(!held, "{name} does not notice that a broker {sabotage:?}");
     let verdict = suite.record().scenarios.first().map(|scenario| &scenario.verdict);
     let found = verdict.and_then(TestOutcome::failure).unwrap_or_default();
@@ -66,8 +67,8 @@ mod checks {
     use system_tests::clients::operator::NewTopic;
     use system_tests::clients::workload::{GroupType, Load, LoadOptions};
     use system_tests::cluster::Layout;
+    use system_tests::engine::TestContext;
     use system_tests::proxy::sabotage::{Bug, Buggy};
-    use system_tests::scenario::TestContext;
     use system_tests::wait::TIMEOUT;
 
     use super::*;

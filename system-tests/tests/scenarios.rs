@@ -5,9 +5,10 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
+use system_tests::engine::{Options, Suite, Tier};
 use system_tests::report::TestOutcome;
 use system_tests::report::view::View;
-use system_tests::scenario::{self, Options, Suite, Tier};
+use system_tests::scenarios;
 use system_tests::wait::TIMEOUT;
 
 macro_rules! scenarios {
@@ -22,14 +23,14 @@ macro_rules! scenarios {
 
         #[test]
         fn every_scenario_is_a_test() {
-            let listed: Vec<_> = scenario::ALL.iter().map(|scenario| scenario.name).collect();
+            let listed: Vec<_> = scenarios::ALL.iter().map(|scenario| scenario.name).collect();
             assert_eq!(listed, [$($name),*]);
         }
 
         #[test]
         fn no_scenario_runs_twice() {
             for (test, name) in [$((stringify!($test), $name)),*] {
-                let is_default = scenario::find(name).is_some_and(|it| it.tier == Tier::Default);
+                let is_default = scenarios::find(name).is_some_and(|it| it.tier == Tier::Default);
                 assert!(!is_default || test.starts_with("soak_"), "{name} is in the default run too");
             }
         }
@@ -190,7 +191,7 @@ fn run_scenario(name: &str) -> anyhow::Result<()> {
     let mut suite =
         Suite::new(Options { cast, seed: 1, patience: TIMEOUT, report: None, view: View::new() })?;
     suite.report_failures_in(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
-    let scenario = scenario::find(name).with_context(|| format!("no scenario is called {name}"))?;
+    let scenario = scenarios::find(name).with_context(|| format!("no scenario is called {name}"))?;
     suite.run(scenario)?;
     let outcome = suite.record().scenarios.last().map(|scenario| &scenario.verdict);
     ensure!(matches!(outcome, Some(TestOutcome::Held)), "{name} did not pass: {outcome:?}");

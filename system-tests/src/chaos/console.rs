@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use kafka_protocol::ResponseError;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND};
 use crate::cluster::MIB;
+use crate::plan::Step;
+use crate::plan::action::{Action, DiskAction, Disks, NodeAction, Nodes, SLOW_BYTES_PER_SECOND};
 use crate::proxy::client_faults::{ClientFault, Effect};
 use crate::report::Latest;
-use crate::step::Step;
 
 /// The largest disk size that a scenario file accepts.
 const DISK_BYTES_MAX: u64 = 1 << 40;

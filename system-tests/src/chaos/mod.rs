@@ -8,21 +8,19 @@ mod recording;
 mod screen;
 mod terminal;
 
-use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use parking_lot::Mutex;
 
-pub(crate) use recording::Recording;
+pub(crate) use recording::{Recording, create_new};
 
-use crate::action::Action;
-use crate::cluster::Cluster;
-use crate::plan::{ClusterShape, Plan};
-use crate::scenario::TestContext;
-use crate::session::Session;
-use crate::step::{REFUSAL_TIMEOUT, Script, standard_plan};
+pub use crate::deprecated::chaos::*;
+
+use crate::engine::Session;
+use crate::plan::action::Action;
+use crate::plan::{ClusterShape, Plan, REFUSAL_TIMEOUT, Task, standard_plan};
 use crate::wait;
 use console::{Console, Event, NodeView};
 
@@ -30,36 +28,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of queued steps.
 const QUEUE_LENGTH: usize = 16;
 
-/// Starts the workloads and runs the console, then removes all faults and checks the records. The steps are saved as
-/// JSON in `file`, and with their timing in a TOML file next to it. If a file already exists, a numeric suffix is
-/// added to the new file's name.
-///
-/// # Errors
-/// When the topics cannot be made, there is no terminal, a file cannot be written or the checks fail.
-pub fn run(cluster: &mut Cluster, script: Script, file: &Path) -> anyhow::Result<()> {
-    let mut plan = plan(script.shape());
-    plan.steps = script.steps.into_iter().map(|step| Action::from(step).into()).collect();
-    let mut recording = Recording::create(plan.clone(), &file.with_extension("toml"), Some(file.into()))?;
-    session(&TestContext::attach(cluster)?, cluster, &plan, &mut recording)
-}
-
 /// The workload of a console session.
 pub(crate) fn plan(shape: ClusterShape) -> Plan {
     Plan { description: "A session at the console.".into(), ..standard_plan("chaos", shape) }
 }
 
-/// Runs the console until the user leaves it, and then the final checks.
-pub(crate) fn session(
-    context: &TestContext,
-    cluster: &mut Cluster,
-    plan: &Plan,
-    recording: &mut Recording,
-) -> anyhow::Result<()> {
+/// Runs the console until the user leaves it.
+pub(crate) fn serve(session: &mut Session<'_>, recording: &mut Recording) -> anyhow::Result<()> {
+    let context = session.context;
+    let cluster = session.cluster();
     let hint = format!("data-0 of node 1 is mounted at {}", cluster.disk(1, 0)?.path().display());
     let console = Mutex::new(Console { hint, ..Console::new(cluster.bootstrap()) });
-    let session = Session::start(context, cluster, plan)?;
     recording.write()?;
-    let mut worker = Worker { context, session, recording, console: &console, failure: None };
+    let mut worker = Worker { session, recording, console: &console, failure: None };
     worker.publish();
     let (sender, receiver) = sync_channel(QUEUE_LENGTH);
     let served = std::thread::scope(|scope| {
@@ -70,16 +51,15 @@ pub(crate) fn session(
     let Worker { session, recording, failure, .. } = worker;
     let say = |line: &str| context.recorder().say(line);
     console.lock().events.iter().for_each(|event| say(&format!("  {event}")));
-    let saved = recording.finish(session.elapsed()).map(|lines| lines.iter().for_each(|line| say(line)));
+    let saved = recording.finish(session.elapsed()).map(|line| say(&line));
     served.context("running the console")?;
+    failure.map_or(saved, Err)?;
     say("checking the cluster; Ctrl-C skips this");
-    let checked = session.finish();
-    failure.map_or(checked, Err).and(saved)
+    Ok(())
 }
 
 struct Worker<'a, 'b> {
-    context: &'a TestContext,
-    session: Session<'b>,
+    session: &'a mut Session<'b>,
     recording: &'a mut Recording,
     console: &'a Mutex<Console>,
     /// The first unexpected exit of a node.
@@ -91,7 +71,7 @@ impl Worker<'_, '_> {
     fn work(&mut self, steps: Receiver<Action>) {
         let _closer = Closer(self.console);
         while !wait::is_interrupted() {
-            self.context.recorder().keep_alive();
+            self.session.context.recorder().keep_alive();
             let step = steps.recv_timeout(POLL_INTERVAL);
             self.reap();
             match step {
@@ -108,8 +88,12 @@ impl Worker<'_, '_> {
         let at = self.session.elapsed();
         let name = action.to_string();
         self.console.lock().begin(name.clone(), Instant::now());
-        self.session.injector.timeout = REFUSAL_TIMEOUT;
-        let result = self.context.recorder().attempt_silently(&name, || self.session.injector.apply(&action));
+        let task = Task::Do(action.clone());
+        let result = self
+            .session
+            .context
+            .recorder()
+            .attempt_silently(&name, || self.session.perform(&task, REFUSAL_TIMEOUT));
         let saved = self.recording.add(at, action, result.is_err().then_some(REFUSAL_TIMEOUT));
         let mut console = self.console.lock();
         console.running = None;

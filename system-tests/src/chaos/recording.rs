@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 
-use crate::action::Action;
+use crate::plan::action::Action;
 use crate::plan::{Plan, PlanStep, Start, Task};
-use crate::step::{Script, Step};
 
 const NUMBER_MAX: u32 = 10_000;
 
@@ -20,14 +19,13 @@ pub(crate) struct Recording {
     path: PathBuf,
     /// The number of bytes of the serialized plan already written to the file.
     written_bytes: usize,
-    json: Option<PathBuf>,
 }
 
 impl Recording {
     /// Creates the scenario file now, so that a bad path is reported before the session starts.
-    pub(crate) fn create(plan: Plan, toml: &Path, json: Option<PathBuf>) -> anyhow::Result<Self> {
+    pub(crate) fn create(plan: Plan, toml: &Path) -> anyhow::Result<Self> {
         let (file, path) = create_new(toml)?;
-        Ok(Self { plan, file, path, written_bytes: 0, json })
+        Ok(Self { plan, file, path, written_bytes: 0 })
     }
 
     /// The path of the scenario file, or `None` if nothing has been written to it yet.
@@ -43,7 +41,13 @@ impl Recording {
     ) -> anyhow::Result<()> {
         let timeout = failed_within;
         let may_fail = failed_within.is_some();
-        self.plan.steps.push(PlanStep { start: Start::At(at), task: Task::Do(action), timeout, may_fail });
+        self.plan.steps.push(PlanStep {
+            start: Start::At(at),
+            task: Task::Do(action),
+            timeout,
+            may_fail,
+            label: None,
+        });
         self.write()
     }
 
@@ -57,37 +61,16 @@ impl Recording {
         Ok(())
     }
 
-    /// Records the end of the session, and returns a message for the user about each output file.
-    pub(super) fn finish(&mut self, at: Duration) -> anyhow::Result<Vec<String>> {
-        let steps = self.plan.steps.iter().filter(|step| !step.may_fail).map(|step| match &step.task {
-            Task::Do(action) => Step::of(action),
-            _ => None,
-        });
-        let steps: Option<Vec<_>> = steps.collect();
+    /// Records the end of the session, and returns a message for the user.
+    pub(super) fn finish(&mut self, at: Duration) -> anyhow::Result<String> {
         self.plan.steps.push(PlanStep { start: Start::At(at), ..Task::Sleep(Duration::ZERO).into() });
         self.write()?;
-        let mut lines = vec![format!("saved the session as {}", self.path.display())];
-        match (&self.json, steps) {
-            (Some(path), Some(steps)) => {
-                let shape = self.plan.cluster;
-                let script = Script {
-                    nodes: shape.nodes,
-                    directories: shape.directories,
-                    directory_bytes: shape.directory_bytes,
-                    links: self.plan.layout().links,
-                    steps,
-                };
-                let (file, path) = create_new(path)?;
-                serde_json::to_writer_pretty(file, &script)
-                    .with_context(|| format!("writing {}", path.display()))?;
-                lines.push(format!("saved its steps, without their timing, as {}", path.display()));
-            }
-            (Some(path), None) => {
-                lines.push(format!("{} is not written: that format lacks some of the steps", path.display()))
-            }
-            (None, _) => {}
-        }
-        Ok(lines)
+        Ok(format!("saved the session as {}", self.path.display()))
+    }
+
+    /// The session so far.
+    pub(crate) const fn plan(&self) -> &Plan {
+        &self.plan
     }
 }
 
@@ -101,7 +84,7 @@ impl Drop for Recording {
 }
 
 /// Creates `name.ext`, or else the first free one of `name-2.ext`, `name-3.ext` and so on.
-fn create_new(wanted: &Path) -> anyhow::Result<(File, PathBuf)> {
+pub(crate) fn create_new(wanted: &Path) -> anyhow::Result<(File, PathBuf)> {
     if wanted.is_dir() {
         bail!("{} is a directory, not a file name", wanted.display());
     }

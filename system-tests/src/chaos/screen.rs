@@ -7,7 +7,7 @@ use ratatui::text::Line;
 use ratatui::widgets::{self, Paragraph, Table, TableState};
 
 use super::console::{Console, KEYS, Row};
-use crate::action::Disks;
+use crate::plan::action::Disks;
 
 const BAR_CELLS: u64 = 20;
 /// The minimum height of the disk table and of the event list, however many faults are displayed.

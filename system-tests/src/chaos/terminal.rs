@@ -9,7 +9,7 @@ use ratatui::crossterm::event::{self, Event, KeyEventKind};
 
 use super::console::{Command, Console};
 use super::screen;
-use crate::action::Action;
+use crate::plan::action::Action;
 use crate::report::Recorder;
 use crate::wait;
 

@@ -17,6 +17,8 @@ pub(crate) enum Finding {
         if *is_resumption { "a member then resumed at" } else { "its coordinator now has" }
     )]
     CommitWentBack { group: String, partition: i32, committed: i64, offset: i64, is_resumption: bool },
+    #[error("partition {partition} starts at offset {start}, although nothing may remove its records")]
+    StartMoved { partition: i32, start: i64 },
     #[error("node {node} lacks {partition}:{offset}, which node {holder} has")]
     ReplicaLacks { partition: i32, offset: i64, node: i32, holder: i32 },
     #[error("nodes {} and {} have different records at {partition}:{offset}", nodes[0], nodes[1])]
@@ -42,6 +44,7 @@ impl Finding {
             Self::KeyReturned { .. } => "deleted keys that returned",
             Self::Undelivered { .. } => "undelivered records",
             Self::CommitWentBack { .. } => "committed offsets that went back",
+            Self::StartMoved { .. } => "log start offsets that moved",
             Self::ReplicaLacks { .. } => "records missing from a replica",
             Self::ReplicasDiffer { .. } => "records that differ between replicas",
         }

@@ -9,6 +9,7 @@ mod compaction;
 mod finding;
 mod index;
 mod missing;
+pub(crate) mod output;
 mod removals;
 mod replicas;
 mod settings;
@@ -47,7 +48,7 @@ pub(crate) struct Rules {
 ///
 /// This function assumes that records below the log start offsets in [`History::starts`] were deleted legitimately,
 /// and counts a record as present if any consumer read it.
-/// [`TestContext::verify`](crate::scenario::TestContext::verify) is stricter and makes neither assumption.
+/// [`TestContext::verify`](crate::engine::TestContext::verify) is stricter and makes neither assumption.
 #[must_use]
 pub fn check(history: &History) -> Vec<Anomaly> {
     let rules = Rules { removals: Removals::below(history.starts.clone()), ..Rules::default() };
@@ -81,6 +82,18 @@ pub(crate) fn findings(history: &History, rules: &Rules) -> Vec<Finding> {
 
     let returned = explanations.compaction.returned_keys(history, rules);
     anomalies.into_iter().map(Finding::from).chain(returned).collect()
+}
+
+/// Finds log start offsets that have moved although nothing may remove a record.
+pub(crate) fn moved_starts(history: &History, rules: &Rules) -> Vec<Finding> {
+    if history.compacted {
+        return Vec::new();
+    }
+    let moved = history
+        .starts
+        .iter()
+        .filter(|(partition, start)| !rules.removals.permit_start(**partition, **start, u64::MAX, rules.now));
+    moved.map(|(&partition, &start)| Finding::StartMoved { partition, start }).collect()
 }
 
 /// The records that every group must receive, with their partitions and offsets: those in the final read that

@@ -9,10 +9,10 @@ use clap::Args;
 use super::run::cast;
 use super::{files, up};
 use crate::chaos::{self, Recording};
-use crate::cluster::{Features, Layout};
+use crate::deprecated::save_steps;
+use crate::engine::{Options, Run, Suite};
 use crate::report::TestOutcome;
 use crate::report::view::View;
-use crate::scenario::{Options, Suite};
 use crate::wait;
 
 #[derive(Debug, Args)]
@@ -48,7 +48,7 @@ impl Arguments {
             (None, Some(steps)) => (steps.with_extension("toml"), Some(steps)),
             (None, None) => ("chaos.toml".into(), Some("steps.json".into())),
         };
-        let mut recording = Recording::create(plan.clone(), &toml, json)?;
+        let mut recording = Recording::create(plan.clone(), &toml)?;
         let view = View::lines();
         let cast = cast(self.cluster.target, &view)?;
         let mut suite = Suite::new(Options {
@@ -61,17 +61,19 @@ impl Arguments {
         suite.report_failures_in(
             std::env::temp_dir().join(format!("plimsoll-failed-{}", suite.record().started_at_ms)),
         );
+        let mut run = Run::new(plan.clone());
+        run.layout.links = plan.cluster.nodes > 1;
+        run.layout.power_loss = true;
+        run.features.client_proxies = true;
+        run.features.control_sockets = true;
         let passed = suite.run_as(&plan.name, &plan.description, |context| {
-            let layout = Layout { links: plan.cluster.nodes > 1, power_loss: true, ..plan.layout() };
-            let features = Features {
-                link_proxies: true,
-                client_proxies: true,
-                control_sockets: true,
-                ..Features::default()
-            };
-            let mut cluster = context.cluster_with(&layout, false, features)?;
-            chaos::session(context, &mut cluster, &plan, &mut recording)
+            run.run_and(context, |session| chaos::serve(session, &mut recording))
         })?;
+        if let Some(json) = json
+            && recording.saved().is_some()
+        {
+            println!("{}", save_steps(recording.plan(), &json)?);
+        }
         if let Some(path) = recording.saved() {
             println!("replay it with: system-tests run {}", files::quoted(path));
         }

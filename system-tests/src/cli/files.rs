@@ -4,10 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::plan::{self, Plan, Start};
-use crate::scenario::Suite;
-use crate::session;
-use crate::step::Script;
+use crate::engine::{Run, Suite};
+use crate::plan::{self, Plan, Script, Start};
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
@@ -35,10 +33,10 @@ impl Arguments {
             );
             for step in &plan.steps {
                 match step.start {
-                    Start::At(time) => println!("  at {}: {}", humantime::format_duration(time), step.task),
-                    Start::After(delay) if delay.is_zero() => println!("  {}", step.task),
+                    Start::At(time) => println!("  at {}: {step}", humantime::format_duration(time)),
+                    Start::After(delay) if delay.is_zero() => println!("  {step}"),
                     Start::After(delay) => {
-                        println!("  after {}: {}", humantime::format_duration(delay), step.task)
+                        println!("  after {}: {step}", humantime::format_duration(delay))
                     }
                 }
             }
@@ -69,7 +67,7 @@ fn read_with(path: &Path, parse: fn(&str, &Path) -> anyhow::Result<Plan>) -> any
 
 /// Runs the scenario in `plan`, and returns whether it passed.
 pub(super) fn run(suite: &mut Suite, plan: &Plan) -> anyhow::Result<bool> {
-    suite.run_as(&plan.name, &plan.description, |context| session::run(context, plan))
+    suite.run_as(&plan.name, &plan.description, |context| Run::new(plan.clone()).run(context))
 }
 
 /// Shell-quotes a path for use in a command that is shown to the user.

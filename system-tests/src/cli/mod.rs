@@ -25,8 +25,9 @@ use signal_hook::iterator::Signals;
 
 use crate::cluster::RunFolder;
 use crate::cluster::backend::{self, Backend, Loopback, Namespaces, Ssh};
+use crate::engine::Tier;
 use crate::proxy::sabotage::{self, Bug};
-use crate::{report, scenario, wait};
+use crate::{report, scenarios, wait};
 
 /// How long after a termination signal the process is forced to exit. A running scenario's watchdog has a shorter
 /// timeout, so it can write the report first.
@@ -50,6 +51,11 @@ enum Command {
     Run(run::Arguments),
     /// List every scenario with what it shows.
     List,
+    /// Print the scenario file of a built-in scenario, to copy and change it.
+    Print {
+        /// A name that `list` marks as a file.
+        name: String,
+    },
     /// Validate scenario files without running them, and list their steps.
     Check(files::Arguments),
     /// Apply random faults to clusters under load until the time is up or a check fails.
@@ -134,6 +140,7 @@ pub fn main() -> ExitCode {
             list();
             Ok(true)
         }
+        Command::Print { name } => print_scenario(&name),
         Command::Check(arguments) => arguments.run(),
         Command::Soak(arguments) => arguments.run(),
         Command::Up(arguments) => arguments.run(),
@@ -186,10 +193,20 @@ fn handle_signals() -> anyhow::Result<()> {
 }
 
 fn list() {
-    for scenario in scenario::ALL {
-        let tier = if scenario.tier == scenario::Tier::Default { "" } else { " (not in the default run)" };
-        println!("{}{tier}\n    {}", scenario.name, scenario.shows);
+    for scenario in scenarios::ALL {
+        let tier = if scenario.tier == Tier::Default { "" } else { " (not in the default run)" };
+        let file = if scenarios::text(scenario.name).is_some() { " (a file)" } else { "" };
+        println!("{}{tier}{file}\n    {}", scenario.name, scenario.shows);
     }
+}
+
+fn print_scenario(name: &str) -> anyhow::Result<bool> {
+    scenarios::find(name)
+        .with_context(|| format!("no scenario is called {name:?}: see `system-tests list`"))?;
+    let text = scenarios::text(name)
+        .with_context(|| format!("{name} has checks in Rust, so it has no scenario file"))?;
+    print!("{text}");
+    Ok(true)
 }
 
 fn duration(text: &str) -> Result<Duration, String> {

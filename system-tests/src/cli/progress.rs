@@ -2,9 +2,9 @@
 
 use super::verdict;
 use crate::cluster::target::ClusterSpec;
+use crate::engine::Observer;
 use crate::report::view::{Overview, View};
 use crate::report::{RunRecord, ScenarioRecord};
-use crate::scenario::Observer;
 
 /// Prints a line for each scenario as it ends, and its steps if it failed.
 pub(super) struct Progress {

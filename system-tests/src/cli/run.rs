@@ -15,11 +15,11 @@ use super::{BackendName, Machines, TargetName, files, jobs, verdict};
 use crate::cluster::backend::{Backend, Filesystem, RealFilesystems};
 use crate::cluster::directories::{cache_dir, cargo_target_directory};
 use crate::cluster::target::{ApacheKafka, Build, ClusterSpec, Plimsoll};
+use crate::engine::{Job, Options, Run, Scenario, Suite, TestContext, Tier};
 use crate::plan::Plan;
 use crate::proxy::sabotage::Bug;
 use crate::report::view::View;
-use crate::scenario::{self, Job, Options, Scenario, Suite, TestContext, Tier};
-use crate::{session, wait};
+use crate::{scenarios, wait};
 
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
@@ -167,16 +167,16 @@ impl Arguments {
     /// anything runs.
     fn chosen(&self) -> anyhow::Result<Vec<Chosen>> {
         if self.scenarios.is_empty() && self.filesystem.is_some() && !self.all {
-            return Ok(scenario::ON_FILESYSTEMS.iter().map(Chosen::BuiltIn).collect());
+            return Ok(scenarios::on_filesystems().map(Chosen::BuiltIn).collect());
         }
         if self.scenarios.is_empty() {
-            let chosen = scenario::ALL.iter().filter(|scenario| self.all || scenario.tier == Tier::Default);
+            let chosen = scenarios::ALL.iter().filter(|scenario| self.all || scenario.tier == Tier::Default);
             return Ok(chosen.map(Chosen::BuiltIn).collect());
         }
-        let built_in = self.scenarios.iter().filter(|name| scenario::find(name).is_some());
+        let built_in = self.scenarios.iter().filter(|name| scenarios::find(name).is_some());
         let mut taken: BTreeSet<String> = built_in.cloned().collect();
         let find = |name: &String| {
-            if let Some(scenario) = scenario::find(name) {
+            if let Some(scenario) = scenarios::find(name) {
                 return Ok(Chosen::BuiltIn(scenario));
             }
             let is_path = name.contains(['/', '.']) || Path::new(name).exists();
@@ -212,9 +212,9 @@ impl Chosen {
         };
         let play = move |context: &TestContext| match self {
             Self::BuiltIn(scenario) => scenario.run(context),
-            Self::File(plan) => session::run(context, plan),
+            Self::File(plan) => Run::new(Plan::clone(plan)).run(context),
         };
-        Job { name, shows, spec, play }
+        Job { name, shows, spec, is_slow: scenarios::SLOWEST.contains(&name), play }
     }
 }
 

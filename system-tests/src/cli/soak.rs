@@ -12,12 +12,12 @@ use clap::{ArgGroup, Args};
 use super::run::cast;
 use super::{TargetName, files, verdict};
 use crate::cluster::has_libfaketime;
+use crate::engine::{Options, Suite};
 use crate::plan::Plan;
 use crate::proxy::sabotage::Bug;
 use crate::report::TestOutcome;
 use crate::report::view::View;
-use crate::scenario::{Options, Suite};
-use crate::soak::{Coverage, Draw, Feature, KnownFailure, Selection};
+use crate::soak::{Coverage, Draw, Feature, KnownFailure, OwnScenario, Selection};
 use crate::{report, soak, wait};
 
 /// How many consecutive seeds the soak tries before it gives up on finding one whose generated scenario satisfies
@@ -31,6 +31,9 @@ const EVENTS_MAX: u64 = 10_000;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("drawing").multiple(true).args(["runs", "events", "with", "without", "only", "print"]))]
 pub(super) struct Arguments {
+    /// Add the random faults to this scenario file, with its cluster, applications and expectations.
+    #[arg(conflicts_with_all = ["steps", "known_failures"])]
+    scenario: Option<PathBuf>,
     /// The duration, such as 90s, 10m or 2h.
     #[arg(long = "for", value_parser = super::duration, default_value = "10m")]
     duration: Duration,
@@ -93,7 +96,7 @@ impl Arguments {
         let seed = self.seed.unwrap_or_else(|| u64::from(rand::random::<u32>()));
         if self.print {
             let (seed, draw) = next_draw(&selection, seed, self.events)?;
-            print!("{}", soak::schedule(&format!("seed-{seed}"), &draw).to_toml()?);
+            print!("{}", selection.plan(&format!("seed-{seed}"), &draw).to_toml()?);
             return Ok(true);
         }
 
@@ -131,7 +134,12 @@ impl Arguments {
             without.extend(self.sabotage.map(|_| Security));
         }
         let known = self.known_failures.as_deref().map(KnownFailure::read).transpose()?.unwrap_or_default();
-        Ok(Selection { with: self.with.clone(), without, only: self.only.clone(), known })
+        let own = self
+            .scenario
+            .as_deref()
+            .map(|path| OwnScenario::new(files::read(path)?).with_context(|| path.display().to_string()))
+            .transpose()?;
+        Ok(Selection { with: self.with.clone(), without, only: self.only.clone(), known, own })
     }
 
     fn soak(&self, suite: &mut Suite, selection: &Selection, mut next_seed: u64) -> anyhow::Result<bool> {
@@ -140,7 +148,7 @@ impl Arguments {
         let mut all_passed = true;
         for run in 1.. {
             let (seed, draw) = next_draw(selection, next_seed, self.events)?;
-            let plan = soak::schedule(&format!("seed-{seed}"), &draw);
+            let plan = selection.plan(&format!("seed-{seed}"), &draw);
             let passed = files::run(suite, &plan)?;
             let steps = suite.record().scenarios.last().map_or(&[][..], |scenario| &scenario.steps);
             // Count a step toward feature coverage if it succeeded or if it made the run fail. Skip steps that failed
@@ -150,7 +158,7 @@ impl Arguments {
 
             if !passed && !wait::is_interrupted() {
                 self.save(&plan)?;
-                self.shrink(suite, &plan.name, &draw, started)?;
+                self.shrink(suite, selection, &plan.name, &draw, started)?;
             }
             all_passed &= passed;
             let is_over =
@@ -160,13 +168,24 @@ impl Arguments {
             }
             next_seed = seed.wrapping_add(1);
         }
-        println!("{coverage}");
+        if selection.own.is_none() {
+            println!("{coverage}");
+        } else {
+            println!("{}", coverage.faults());
+        }
         Ok(all_passed)
     }
 
     /// Minimizes a failing sequence of events and saves it. No new attempt starts once twice the soak's configured
     /// duration has elapsed since `started`.
-    fn shrink(&self, suite: &mut Suite, name: &str, draw: &Draw, started: Instant) -> anyhow::Result<()> {
+    fn shrink(
+        &self,
+        suite: &mut Suite,
+        selection: &Selection,
+        name: &str,
+        draw: &Draw,
+        started: Instant,
+    ) -> anyhow::Result<()> {
         let mut attempts = 0;
         let fewer = soak::shrink(draw.events.clone(), |events| {
             // Once shrinking is disabled, out of time or interrupted, report each candidate as not failing, so
@@ -178,11 +197,11 @@ impl Arguments {
                 return Ok(false);
             }
             attempts += 1;
-            let plan = soak::schedule(&format!("{name}-shorten-{attempts}"), &draw.with_events(events));
+            let plan = selection.plan(&format!("{name}-shorten-{attempts}"), &draw.with_events(events));
             Ok(!files::run(suite, &plan)? && !wait::is_interrupted())
         })?;
         if fewer.len() < draw.events.len() {
-            let plan = soak::schedule(&format!("{name}-short"), &draw.with_events(&fewer));
+            let plan = selection.plan(&format!("{name}-short"), &draw.with_events(&fewer));
             self.save(&plan)?;
             plan.steps.iter().for_each(|step| println!("  {}", step.task));
         }
@@ -191,7 +210,11 @@ impl Arguments {
 
     fn save(&self, plan: &Plan) -> anyhow::Result<()> {
         let path = self.report.join(format!("{}.toml", plan.name));
-        fs::write(&path, plan.to_toml()?).with_context(|| format!("writing {}", path.display()))?;
+        // The commands must run where they did, and not beside the saved file.
+        let directory =
+            if self.scenario.is_some() { Some(std::path::absolute(&plan.directory)?) } else { None };
+        fs::write(&path, plan.to_toml_in(directory.as_deref())?)
+            .with_context(|| format!("writing {}", path.display()))?;
         println!("these steps fail; replay them with: system-tests run {}", files::quoted(&path));
         Ok(())
     }
@@ -218,7 +241,7 @@ fn recheck(suite: &mut Suite, known: &[KnownFailure]) -> anyhow::Result<bool> {
         for attempt in 1..=RECHECK_ATTEMPTS {
             let (seed, draw) = next_draw(&entry.selection(), entry.seed.unwrap_or(next_seed), soak::EVENTS)?;
             let name = format!("known-{}-{attempt}", entry.name.replace([':', '+'], "-"));
-            let passed = files::run(suite, &soak::schedule(&name, &draw))?;
+            let passed = files::run(suite, &entry.selection().plan(&name, &draw))?;
             let last = suite.record().scenarios.last();
             if !passed || last.is_some_and(|run| matches!(run.verdict, TestOutcome::Skipped(_))) {
                 continue 'entries;

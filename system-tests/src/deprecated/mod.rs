@@ -1,15 +1,21 @@
-//! Deprecated aliases for public items that were renamed after a release. Each submodule here is re-exported by the
-//! crate's top-level module of the same name.
+//! Public items that were renamed, moved or replaced after a release. The inline modules here are re-exported by the
+//! modules of the same name.
 //!
 //! Renamed types are kept as type aliases where possible, because rustc gives no deprecation warning for a re-export.
 //! A re-export is used only where an alias would break callers.
 
+mod context;
 pub(crate) mod modules;
+mod orders;
+mod random_steps;
+mod steps_json;
 
 use std::time::Duration;
 
+pub(crate) use steps_json::save_steps;
+
 use crate::cluster::Disk;
-use crate::scenario::{Scenario, Suite, TestContext};
+use crate::engine::{Scenario, Suite, TestContext};
 
 impl Disk {
     /// The former name of [`repair`](Self::repair).
@@ -62,18 +68,14 @@ pub(crate) mod report {
     pub use crate::report::TestOutcome as Verdict;
 }
 
-pub(crate) mod scenario {
-    use crate::scenario::TestContext;
-
-    /// The former name of [`TestContext`].
-    #[deprecated(note = "renamed to `TestContext`")]
-    pub type Stage = TestContext;
+pub(crate) mod chaos {
+    pub use super::steps_json::run_console as run;
 }
 
 pub(crate) mod soak {
-    use crate::scenario::TestContext;
-    use crate::soak::run;
-    use crate::step::Script;
+    pub use super::steps_json::{run, script, shorten};
+    use crate::engine::TestContext;
+    use crate::plan::Script;
 
     /// The former name of [`run`].
     #[deprecated(note = "renamed to `run`")]

@@ -35,3 +35,22 @@ pub mod view {
 pub mod workload {
     pub use crate::clients::workload::*;
 }
+
+/// The former path of [`crate::engine`] and [`crate::scenarios`].
+#[deprecated(note = "split into `engine` and `scenarios`")]
+pub mod scenario {
+    pub use crate::deprecated::orders::{ORDERS, Orders};
+    pub use crate::engine::{Options, Scenario, Suite, TestContext, Tier};
+    pub use crate::scenarios::{ALL, find};
+
+    /// The former name of [`TestContext`].
+    #[deprecated(note = "renamed to `TestContext`")]
+    pub type Stage = TestContext;
+}
+
+/// The `steps.json` format.
+#[deprecated(note = "replaced by scenario files, which `testbed::TestBed` runs")]
+pub mod step {
+    pub use crate::deprecated::random_steps::Steps;
+    pub use crate::plan::{Place, Script, Step, flood, flooding};
+}

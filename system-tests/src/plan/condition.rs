@@ -5,7 +5,8 @@ use std::fmt;
 use quotafs::Size;
 
 use super::CommandLine;
-use crate::action::{Disks, Nodes};
+use super::action::{Disks, Nodes};
+use crate::clients::operator::PartitionView;
 
 /// The states that a broker reports for a log directory.
 pub(crate) const DIRECTORY_STATES: [&str; 5] = ["online", "saturated", "stalled", "detached", "offline"];
@@ -19,6 +20,16 @@ pub(crate) enum Condition {
     NoLeader(Option<String>),
     LeadsNothing(Nodes, Option<String>),
     OutOfSync(Nodes, Option<String>),
+    /// Every partition of the topic is in this state.
+    Partitions(String, PartitionState),
+    /// No replica of the topic accepts records from producers.
+    Full(String),
+    /// Every replica of the topic is in sync, in a directory that is not saturated.
+    HasSpace(String),
+    /// The nodes' `/health` reports no problem.
+    Healthy(Nodes),
+    /// The shell script succeeds in the root directory of each disk.
+    OnDisk(Nodes, Disks, String),
     QuorumInSync,
     /// A log directory is in the given state, one of [`DIRECTORY_STATES`]. Without a directory index, `online`
     /// must hold for every directory, and any other state for at least one.
@@ -53,6 +64,57 @@ pub(crate) enum Condition {
     Processed(String),
 }
 
+/// What a partition's metadata must say. Lists of nodes match in any order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PartitionState {
+    pub(crate) leader: Option<Leader>,
+    pub(crate) replicas: Option<Vec<i32>>,
+    pub(crate) isr: Option<Vec<i32>>,
+    /// The least size of the ISR. The partition must also have a leader.
+    pub(crate) min_isr: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Leader {
+    Node(i32),
+    /// The partition's first replica.
+    Preferred,
+}
+
+impl PartitionState {
+    pub(crate) fn matches(&self, partition: &PartitionView) -> bool {
+        let are = |wanted: &Option<Vec<i32>>, found: &[i32]| {
+            wanted
+                .as_ref()
+                .is_none_or(|ids| ids.len() == found.len() && ids.iter().all(|id| found.contains(id)))
+        };
+        let has_leader = match self.leader {
+            None => true,
+            Some(Leader::Node(id)) => partition.leader == Some(id),
+            Some(Leader::Preferred) => partition.leader == partition.replicas.first().copied(),
+        };
+        has_leader
+            && are(&self.replicas, &partition.replicas)
+            && are(&self.isr, &partition.in_sync)
+            && self.min_isr.is_none_or(|size| partition.is_led() && partition.in_sync.len() >= size)
+    }
+}
+
+impl fmt::Display for PartitionState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [
+            self.leader.map(|leader| match leader {
+                Leader::Node(id) => format!("leader {id}"),
+                Leader::Preferred => "its preferred leader".into(),
+            }),
+            self.replicas.as_ref().map(|ids| format!("replicas {ids:?}")),
+            self.isr.as_ref().map(|ids| format!("ISR {ids:?}")),
+            self.min_isr.map(|size| format!("at least {size} in-sync replica(s)")),
+        ];
+        f.write_str(&Vec::from_iter(parts.into_iter().flatten()).join(" and "))
+    }
+}
+
 impl Condition {
     /// The condition's name in scenario files.
     pub(crate) const fn name(&self) -> &'static str {
@@ -62,6 +124,11 @@ impl Condition {
             Self::NoLeader(_) => "no-leader",
             Self::LeadsNothing(..) => "leads-nothing",
             Self::OutOfSync(..) => "out-of-sync",
+            Self::Partitions(..) => "partitions",
+            Self::Full(_) => "full",
+            Self::HasSpace(_) => "has-space",
+            Self::Healthy(_) => "healthy",
+            Self::OnDisk(..) => "on-disk",
             Self::QuorumInSync => "quorum-in-sync",
             Self::Directory(state, ..) => state,
             Self::UsedBelow(..) => "used-below",
@@ -88,6 +155,8 @@ impl Condition {
             | Self::OutOfSync(nodes, _)
             | Self::Directory(_, nodes, _)
             | Self::UsedBelow(nodes, ..)
+            | Self::Healthy(nodes)
+            | Self::OnDisk(nodes, ..)
             | Self::Running(nodes)
             | Self::Exited(nodes)
             | Self::Log(nodes, _) => Some(nodes),
@@ -106,6 +175,13 @@ impl fmt::Display for Condition {
             Self::NoLeader(topic) => write!(f, "no partition{} has a leader", of(topic)),
             Self::LeadsNothing(nodes, topic) => write!(f, "{nodes} leads no partition{}", of(topic)),
             Self::OutOfSync(nodes, topic) => write!(f, "{nodes} is in no ISR{}", of(topic)),
+            Self::Partitions(topic, state) => write!(f, "every partition of {topic} has {state}"),
+            Self::Full(topic) => write!(f, "every replica of {topic} is full"),
+            Self::HasSpace(topic) => write!(f, "{topic} has space again"),
+            Self::Healthy(nodes) => write!(f, "{nodes} is healthy"),
+            Self::OnDisk(nodes, disks, script) => {
+                write!(f, "{} succeeds in {disks} of {nodes}", CommandLine::Shell(script.clone()))
+            }
             Self::QuorumInSync => f.write_str("every controller has caught up"),
             Self::Directory(state, nodes, Some(index)) => write!(f, "data-{index} of {nodes} is {state}"),
             Self::Directory("online", nodes, None) => write!(f, "every log directory of {nodes} is online"),

@@ -1,28 +1,37 @@
-//! Defines `Plan`, which describes a scenario's cluster, workloads and steps. Scenario files, soak runs and console
-//! sessions are all represented as plans.
+//! Defines `Plan`, which describes a scenario's cluster, workloads and steps. Built-in scenarios, scenario files, soak
+//! runs and console sessions are all represented as plans.
 
+pub(crate) mod action;
 mod condition;
 mod read;
+mod standard;
+mod steps_json;
 mod write;
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(crate) use condition::{Condition, DIRECTORY_STATES};
+pub(crate) use condition::{Condition, DIRECTORY_STATES, Leader, PartitionState};
 pub(crate) use read::{parse, parse_step, parse_strictly, read_text};
+pub(crate) use standard::{FLOOD, standard_plan};
+pub use standard::{flood, flooding};
+pub(crate) use steps_json::REFUSAL_TIMEOUT;
+pub use steps_json::{Place, Script, Step};
 
-use crate::action::{Action, DiskAction, NodeAction, Settings};
-use crate::audit::{Expectation, Input};
+use crate::check::output::Expectation;
+use crate::clients::Input;
 use crate::clients::operator::NewTopic;
 use crate::clients::workload::{GroupType, Load};
 use crate::cluster::{Features, Layout, MIB};
+use action::{Action, DiskAction, NodeAction, Settings};
 
 /// The version of the file format that this release writes.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
@@ -36,6 +45,8 @@ pub(crate) struct Plan {
     /// Properties of every node.
     pub(crate) broker: Settings,
     pub(crate) topics: Vec<NewTopic>,
+    /// The topics that only a step creates.
+    pub(crate) later_topics: BTreeSet<String>,
     pub(crate) producers: Vec<Producer>,
     pub(crate) consumers: Vec<Consumer>,
     pub(crate) applications: Vec<Application>,
@@ -83,12 +94,14 @@ pub(crate) struct Producer {
     pub(crate) max_latency: Option<Duration>,
     /// Whether the producer also sends tombstones.
     pub(crate) tombstones: bool,
+    /// Whether the producer starts before the first step.
+    pub(crate) autostart: bool,
 }
 
 impl Producer {
     /// A producer whose records are checked.
     pub(crate) const fn new(load: Load) -> Self {
-        Self { load, check: true, max_latency: None, tombstones: false }
+        Self { load, check: true, max_latency: None, tombstones: false, autostart: true }
     }
 }
 
@@ -98,6 +111,8 @@ pub(crate) struct Consumer {
     pub(crate) topic: String,
     pub(crate) members: u32,
     pub(crate) kind: GroupType,
+    /// Whether the members start before the first step.
+    pub(crate) autostart: bool,
 }
 
 /// A user-supplied program that runs against the cluster.
@@ -110,6 +125,8 @@ pub(crate) struct Application {
     pub(crate) autostart: bool,
     /// Whether the scenario waits for the application to exit, instead of sending SIGTERM.
     pub(crate) wait_for_exit: bool,
+    /// Whether the application is started again when it exits by itself, as by a service manager.
+    pub(crate) restart: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,6 +143,8 @@ pub(crate) struct PlanStep {
     pub(crate) timeout: Option<Duration>,
     /// Whether the scenario continues after an error, which is still reported.
     pub(crate) may_fail: bool,
+    /// The name to show in place of the task's description.
+    pub(crate) label: Option<String>,
 }
 
 /// The time at which a step begins. It never begins before the previous one has ended.
@@ -142,9 +161,16 @@ pub(crate) enum Task {
     Do(Action),
     Sleep(Duration),
     Run(CommandLine),
-    StartApplication(String),
-    StopApplication(String),
-    KillApplication(String),
+    Application(ApplicationAction, String),
+    StartProducer(String),
+    /// Stops a topic's producer. With `abandon`, it does not wait for the records in flight.
+    StopProducer {
+        topic: String,
+        abandon: bool,
+    },
+    StartConsumer(String),
+    /// Stops a topic's producer, and checks the topic's records now as well as at the end.
+    ReadBack(String),
     /// Declares that losing the records sent to this topic so far does not fail the scenario.
     AcceptLoss(String),
     Wait(Condition),
@@ -152,9 +178,46 @@ pub(crate) enum Task {
     Expect(Condition, Duration),
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ApplicationAction {
+    Start,
+    Stop,
+    Kill,
+    Pause,
+    Resume,
+}
+
+impl ApplicationAction {
+    const ALL: [Self; 5] = [Self::Start, Self::Stop, Self::Kill, Self::Pause, Self::Resume];
+
+    const fn verb(self) -> &'static str {
+        match self {
+            Self::Start => "start",
+            Self::Stop => "stop",
+            Self::Kill => "kill",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+        }
+    }
+
+    /// The action's name in scenario files.
+    fn name(self) -> String {
+        format!("{}-application", self.verb())
+    }
+}
+
+impl fmt::Display for PlanStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.label {
+            Some(label) => f.write_str(label),
+            None => self.task.fmt(f),
+        }
+    }
+}
+
 impl From<Task> for PlanStep {
     fn from(task: Task) -> Self {
-        Self { start: Start::After(Duration::ZERO), task, timeout: None, may_fail: false }
+        Self { start: Start::After(Duration::ZERO), task, timeout: None, may_fail: false, label: None }
     }
 }
 
@@ -175,6 +238,7 @@ impl Plan {
             cluster,
             broker: Settings::new(),
             topics: Vec::new(),
+            later_topics: BTreeSet::new(),
             producers: Vec::new(),
             consumers: Vec::new(),
             applications: Vec::new(),
@@ -243,9 +307,14 @@ impl fmt::Display for Task {
             Self::Do(action) => action.fmt(f),
             Self::Sleep(duration) => write!(f, "sleep for {}", humantime::format_duration(*duration)),
             Self::Run(command) => write!(f, "run {command}"),
-            Self::StartApplication(name) => write!(f, "start application {name}"),
-            Self::StopApplication(name) => write!(f, "stop application {name} with SIGTERM"),
-            Self::KillApplication(name) => write!(f, "kill application {name}"),
+            Self::Application(ApplicationAction::Stop, name) => {
+                write!(f, "stop application {name} with SIGTERM")
+            }
+            Self::Application(action, name) => write!(f, "{} application {name}", action.verb()),
+            Self::StartProducer(topic) => write!(f, "start the producer of {topic}"),
+            Self::StopProducer { topic, .. } => write!(f, "stop the producer of {topic}"),
+            Self::StartConsumer(group) => write!(f, "start group {group}"),
+            Self::ReadBack(topic) => write!(f, "check the records of {topic}"),
             Self::AcceptLoss(topic) => write!(f, "accept the loss of what was sent to {topic}"),
             Self::Wait(condition) => write!(f, "wait until {condition}"),
             Self::Expect(condition, duration) if duration.is_zero() => write!(f, "expect that {condition}"),

@@ -45,6 +45,10 @@ fn an_error_names_its_line_and_cause() {
         ("[[step]]\ndo = “rejoin”", 2, "typographic quotes"),
         ("[[step]]\ndo = \"unmount-store\"", 2, "needs `remote_storage = true`"),
         ("[[step]]\ndo = \"follow-advice\"\nnode = 1\nrisk = \"none\"", 4, "one of lossless, "),
+        ("[[step]]\nwait = 'partitions'\ntopic = 'orders'", 1, "needs `leader`, `replicas`"),
+        ("[[step]]\ndo = 'kill'\nnode = 'next'", 3, "no earlier step selects a node"),
+        ("[[step]]\ndo = 'rejoin'\nlabel = \"a\\nb\"", 3, "one line of text"),
+        ("[[topic]]\nname = 'x'\ncreate = false\n[[producer]]\ntopic = 'x'", 5, "has `create = false`"),
         ("[cluster]\nnodes = 0", 2, "from 1 to 99, found 0"),
         ("[cluster]\ndirectory_size = 96", 2, "a size from \"1MiB\""),
         ("[broker]\nlog.dirs = \"/data\"", 2, "the runner sets this property itself"),
@@ -62,7 +66,7 @@ fn an_error_names_its_line_and_cause() {
         assert!(error.starts_with(&place) && error.contains(cause), "{text}\n{error}");
     }
     assert!(read("").unwrap_err().to_string().contains("would test nothing"));
-    assert!(read("version = 3\nnew = 1").unwrap_err().to_string().contains("the only version"));
+    assert!(read("version = 4\nnew = 1").unwrap_err().to_string().contains("the only version"));
 }
 
 #[test]
@@ -157,8 +161,11 @@ fn every_action_and_condition_is_written_as_it_is_read() {
     let combined = read("step = [{ do = 'close-controller-port', node = 'controller' }]").unwrap();
     assert_eq!(format!("{:#?}", read(&newer.to_toml().unwrap()).unwrap()), format!("{newer:#?}"));
 
+    let newest = read(include_str!("../../tests/fixtures/every-step-3.toml")).unwrap();
+    assert_eq!(format!("{:#?}", read(&newest.to_toml().unwrap()).unwrap()), format!("{newest:#?}"));
+
     let manual = include_str!("../../../docs/testing/scenario-files.md");
-    let text = plan.to_toml().unwrap() + &newer.to_toml().unwrap() + &combined.to_toml().unwrap();
+    let text = [plan, newer, newest, combined].map(|plan| plan.to_toml().unwrap()).concat();
     for key in ["do", "wait"] {
         let error = read(&format!("[[step]]\n{key} = \"?\"")).unwrap_err().to_string();
         for name in error.lines().next().unwrap().split_once(" are ").unwrap().1.split(", ") {

@@ -1,13 +1,15 @@
 //! Writes a plan as a scenario file.
 
 use std::fmt::Write as _;
+use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use quotafs::Size;
 use toml::Value;
 
-use super::{CommandLine, Condition, Plan, PlanStep, Start, Task, VERSION};
-use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, Settings, TopicAction};
+use super::{CommandLine, Condition, Leader, Plan, PlanStep, Start, Task, VERSION};
+use crate::plan::action::{Action, DiskAction, Disks, NodeAction, Nodes, Settings, TopicAction};
 use crate::proxy::client_faults::{ClientFault, Effect};
 
 /// The lines of a TOML table, in the order in which they are set.
@@ -28,6 +30,11 @@ impl Table {
         }
     }
 
+    /// Sets a flag whose default is true, if it is false.
+    fn unless_true(&mut self, key: &str, value: bool) -> &mut Self {
+        if value { self } else { self.set(key, false) }
+    }
+
     fn settings(&mut self, key: &str, settings: &Settings) -> &mut Self {
         self.set_some(key, (!settings.is_empty()).then(|| settings.clone()))
     }
@@ -41,12 +48,20 @@ impl Table {
 impl Plan {
     /// Serializes the plan as a scenario file that [`super::parse`] can read.
     pub(crate) fn to_toml(&self) -> anyhow::Result<String> {
+        self.to_toml_in(None)
+    }
+
+    /// Like [`Self::to_toml`], for a file whose commands run in `directory` instead of its own.
+    pub(crate) fn to_toml_in(&self, directory: Option<&Path>) -> anyhow::Result<String> {
+        let directory =
+            directory.map(|path| path.to_str().context("the working directory is not UTF-8")).transpose()?;
         let mut file = Table::default();
         file.set("version", VERSION)
             .set("name", self.name.as_str())
             .set("description", self.description.as_str())
+            .set_some("working_directory", directory)
             .set_some("timeout", self.timeout.map(duration))
-            .set_some("heal", (!self.heal).then_some(false));
+            .unless_true("heal", self.heal);
         file.header("[cluster]")
             .set("nodes", self.cluster.nodes)
             .set("directories", number(self.cluster.directories))
@@ -97,6 +112,7 @@ impl Plan {
             file.header("[[topic]]")
                 .set("name", topic.name.as_str())
                 .set("replicas", topic.replicas.clone())
+                .unless_true("create", !self.later_topics.contains(&topic.name))
                 .settings("config", &topic.configs);
         }
         for producer in &self.producers {
@@ -107,7 +123,8 @@ impl Plan {
                 .set("rate", load.records_per_second.map_or_else(|| "unlimited".into(), Value::from))
                 .set("record_size", size(load.record_bytes as u64))
                 .set_some("transaction_records", load.transaction_records)
-                .set_some("check", (!producer.check).then_some(false))
+                .unless_true("check", producer.check)
+                .unless_true("autostart", producer.autostart)
                 .set_some("tombstones", producer.tombstones.then_some(true))
                 .set_some("max_latency", producer.max_latency.map(duration))
                 .settings("config", &load.client.iter().cloned().collect());
@@ -117,7 +134,8 @@ impl Plan {
                 .set("group", consumer.group.as_str())
                 .set("topic", consumer.topic.as_str())
                 .set("members", consumer.members)
-                .set("type", consumer.kind.name());
+                .set("type", consumer.kind.name())
+                .unless_true("autostart", consumer.autostart);
         }
         for application in &self.applications {
             file.header("[[application]]")
@@ -125,7 +143,8 @@ impl Plan {
                 .set("command", &application.command)
                 .settings("env", &application.environment)
                 .set("autostart", application.autostart)
-                .set("wait_for_exit", application.wait_for_exit);
+                .set("wait_for_exit", application.wait_for_exit)
+                .set("restart", application.restart);
         }
     }
 }
@@ -139,17 +158,20 @@ fn write_step(table: &mut Table, step: &PlanStep) -> anyhow::Result<()> {
         Task::Do(action) => write_action(table.set("do", action.name()), action)?,
         Task::Sleep(time) => table.set("do", "sleep").set("for", duration(*time)),
         Task::Run(command) => table.set("do", "run").set("command", command),
-        Task::StartApplication(name) => {
-            table.set("do", "start-application").set("application", name.as_str())
+        Task::Application(action, name) => table.set("do", action.name()).set("application", name.as_str()),
+        Task::StartProducer(topic) => table.set("do", "start-producer").set("topic", topic.as_str()),
+        Task::StopProducer { topic, abandon } => {
+            table.set("do", "stop-producer").set("topic", topic.as_str()).set("abandon", *abandon)
         }
-        Task::StopApplication(name) => table.set("do", "stop-application").set("application", name.as_str()),
-        Task::KillApplication(name) => table.set("do", "kill-application").set("application", name.as_str()),
+        Task::StartConsumer(group) => table.set("do", "start-consumer").set("group", group.as_str()),
+        Task::ReadBack(topic) => table.set("do", "read-back").set("topic", topic.as_str()),
         Task::AcceptLoss(topic) => table.set("do", "accept-loss").set("topic", topic.as_str()),
         Task::Wait(condition) => write_condition(table.set("wait", condition.name()), condition),
         Task::Expect(condition, time) => write_condition(table.set("expect", condition.name()), condition)
             .set_some("for", (!time.is_zero()).then(|| duration(*time))),
     };
     table.set_some("timeout", step.timeout.map(duration)).set_some("may_fail", step.may_fail.then_some(true));
+    table.set_some("label", step.label.as_deref());
     Ok(())
 }
 
@@ -165,6 +187,8 @@ fn write_action<'a>(table: &'a mut Table, action: &Action) -> anyhow::Result<&'a
         Action::Disk(DiskAction::LimitFiles(files), ..) => table.set("files", number(*files)),
         Action::Disk(DiskAction::Slow(rate), ..) => table.set("rate", size(*rate)),
         Action::Disk(DiskAction::Fault(rule), ..) => table.set("rule", Value::try_from(rule)?),
+        Action::Disk(DiskAction::Run(script), ..) => table.set("command", script.as_str()),
+        Action::StartRefused(_, cause) => table.set("contains", cause.as_str()),
         Action::Node(NodeAction::SetClock(ahead_s), _) => table.set("offset", format!("{ahead_s:+}s")),
         Action::Topic(TopicAction::Configure(settings), _) | Action::ConfigureBrokers(settings) => {
             table.set("config", settings.clone())
@@ -216,10 +240,27 @@ fn write_condition<'a>(table: &'a mut Table, condition: &Condition) -> &'a mut T
         }
         Condition::Finished(name) => table.set("application", name.as_str()),
         Condition::Written(topic, records) => table.set("topic", topic.as_str()).set("records", *records),
-        Condition::Processed(topic) => table.set("topic", topic.as_str()),
+        Condition::Partitions(topic, state) => {
+            let leader = state.leader.map(|leader| match leader {
+                Leader::Node(id) => Value::from(id),
+                Leader::Preferred => "preferred".into(),
+            });
+            table
+                .set("topic", topic.as_str())
+                .set_some("leader", leader)
+                .set_some("replicas", state.replicas.clone())
+                .set_some("isr", state.isr.clone())
+                .set_some("min_isr", state.min_isr.map(number))
+        }
+        Condition::OnDisk(_, disks, script) => table.set("directory", *disks).set("command", script.as_str()),
+        Condition::Processed(topic) | Condition::Full(topic) | Condition::HasSpace(topic) => {
+            table.set("topic", topic.as_str())
+        }
         Condition::Injected(requests) => table.set("requests", *requests),
         Condition::Command(command) => table.set("command", command),
-        Condition::QuorumInSync | Condition::Running(_) | Condition::Exited(_) => table,
+        Condition::QuorumInSync | Condition::Healthy(_) | Condition::Running(_) | Condition::Exited(_) => {
+            table
+        }
     }
 }
 
@@ -250,6 +291,7 @@ impl From<&Nodes> for Value {
             Nodes::Controller => "controller".into(),
             Nodes::Leader(topic, partition) => format!("leader of {topic}-{partition}").into(),
             Nodes::Previous => "same".into(),
+            Nodes::Next => "next".into(),
         }
     }
 }

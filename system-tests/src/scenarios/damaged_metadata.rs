@@ -1,11 +1,9 @@
 //! Tests how a node handles one corrupt byte in the middle of its metadata log.
 
-use crate::clients::operator::NewTopic;
-use crate::clients::workload::Written;
-use crate::cluster::{Cluster, Layout};
-use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
+use super::shared::{create_without, start};
+use crate::engine::{Run, Scenario, TestContext, Tier};
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "damaged-metadata",
     shows: "A controller with a damaged metadata log is repaired by the other voters; a sole controller refuses to start and deletes nothing.",
     tier: Tier::Long,
@@ -13,46 +11,39 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 };
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    alone(context)?;
-    one_of_three(context)
+    with_damage(1)?.run_and(context, |session| {
+        session.step("do = 'start-refused', node = 1, contains = '__cluster_metadata-0'")?;
+        session.step(&replace("niddle", "middle"))?;
+        start(session, 1)
+    })?;
+    with_damage(3)?.run_and(context, |session| {
+        start(session, 1)?;
+        session.steps("wait = 'quorum-in-sync'\ndo = 'stop', node = 2")?;
+        // With node 2 down, the majority must include the repaired voter.
+        create_without(session, "after", 3)?;
+        session.step("do = 'read-back', topic = 'orders'")
+    })
 }
 
-fn alone(context: &TestContext) -> anyhow::Result<()> {
-    let (mut cluster, written) = damaged_cluster(context, 1)?;
-    context.start_is_refused(&mut cluster, 1, "__cluster_metadata-0")?;
-    context.step("undo the damage", || replace(&mut cluster, "niddle", "middle"))?;
-    context.start(&mut cluster, 1)?;
-    context.verify_from_zero(&cluster, written)?;
-    context.finish(&cluster)
+/// A plan that writes to a topic, stops node 1, and corrupts its metadata log before the record that created that
+/// topic.
+fn with_damage(nodes: u8) -> anyhow::Result<Run> {
+    Run::parse(&format!(
+        "cluster = {{ nodes = {nodes}, directory_size = '64MiB' }}
+         topic = [{{ name = 'middle', replicas = [[1]] }}, {{ name = 'orders', replicas = [[1]] }}]
+         producer = [{{ topic = 'orders', rate = 500, record_size = '4KiB' }}]
+         step = [
+           {{ wait = 'progress', topic = 'orders' }},
+           {{ do = 'stop-producer', topic = 'orders' }},
+           {{ wait = 'quorum-in-sync' }},
+           {{ do = 'stop', node = 1 }},
+           {{ {} }},
+         ]",
+        replace("middle", "niddle")
+    ))
 }
 
-fn one_of_three(context: &TestContext) -> anyhow::Result<()> {
-    let (mut cluster, written) = damaged_cluster(context, 3)?;
-    context.start(&mut cluster, 1)?;
-    context.quorum_in_sync(&cluster)?;
-    context.stop(&mut cluster, 2)?;
-    // Creating a topic proves that the repaired voter works: with node 2 down, the majority must include it.
-    context.create(&cluster, &NewTopic::new("after", vec![vec![1]]))?;
-    context.verify_from_zero(&cluster, written)?;
-    context.start(&mut cluster, 2)?;
-    context.finish(&cluster)
-}
-
-/// Starts a cluster, writes to a topic, stops node 1, and corrupts its metadata log before the record that created
-/// that topic.
-fn damaged_cluster(context: &TestContext, nodes: u8) -> anyhow::Result<(Cluster, Written)> {
-    let mut cluster = context.cluster(&Layout::new(nodes, 1))?;
-    for topic in ["middle", ORDERS] {
-        context.create(&cluster, &NewTopic::new(topic, vec![vec![1]]))?;
-    }
-    let written = context.write(&cluster, ORDERS, 100)?;
-    context.quorum_in_sync(&cluster)?;
-    context.stop(&mut cluster, 1)?;
-    context.step("change a byte of its metadata log", || replace(&mut cluster, "middle", "niddle"))?;
-    Ok((cluster, written))
-}
-
-fn replace(cluster: &mut Cluster, from: &str, to: &str) -> anyhow::Result<()> {
+fn replace(from: &str, to: &str) -> String {
     let script = format!("LC_ALL=C sed -i s/{from}/{to}/ $(grep -rl {from} __cluster_metadata-0)");
-    cluster.node(1)?.metadata.shell(&script)
+    format!("do = 'run-on-disk', node = 1, directory = 'metadata', command = '{script}'")
 }

@@ -2,12 +2,12 @@
 
 use anyhow::ensure;
 
-use crate::clients::operator::{NewTopic, PartitionView};
-use crate::cluster::{Cluster, CopiedNode, Layout, MIB};
-use crate::scenario::{ORDERS, Orders, Scenario, TestContext, Tier};
+use super::shared::{ORDERS, controller, progress, start};
+use crate::cluster::{Cluster, CopiedNode};
+use crate::engine::{Run, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 
-pub(crate) const RUNNING_COPY: Scenario = Scenario {
+pub(super) const RUNNING_COPY: Scenario = Scenario {
     name: "running-copy",
     shows: "A process on a copy of a running node's disks is reported and stays out of the cluster, also while the \
             original restarts.",
@@ -15,7 +15,7 @@ pub(crate) const RUNNING_COPY: Scenario = Scenario {
     play: start_copy,
 };
 
-pub(crate) const BACKUP_RESTORES: Scenario = Scenario {
+pub(super) const BACKUP_RESTORES: Scenario = Scenario {
     name: "backup-restores",
     shows: "Snapshots of all nodes start as a cluster of their own, with the records of their time, and the running \
             cluster is not affected.",
@@ -24,33 +24,32 @@ pub(crate) const BACKUP_RESTORES: Scenario = Scenario {
 };
 
 fn start_copy(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
-    let leader = context.quorum_in_sync(&cluster)?;
+    Run::parse(ORDERS)?.run_and(context, |session| {
+        let leader = controller(session)?;
+        let copy = session
+            .act(&format!("start a copy of node {leader}"), |cluster| cluster.find(leader)?.start_copy())?;
+        session.until("the copy knows what it is", |_| {
+            let health = copy.health()?;
+            Ok(Probe::holds(health.contains("this broker stays out"), || health))
+        })?;
+        session.until("the cluster reports both conflicts", |cluster| {
+            let health = cluster.find(leader % 3 + 1)?.health()?;
+            let is_reported = |role| health.contains(&format!("two processes claim to be {role} {leader}"));
+            Ok(Probe::holds(is_reported("broker") && is_reported("controller"), || health.clone()))
+        })?;
 
-    let copy =
-        context.step(&format!("start a copy of node {leader}"), || cluster.find(leader)?.start_copy())?;
-    context.until("the copy knows what it is", || {
-        let health = copy.health()?;
-        Ok(Probe::holds(health.contains("this broker stays out"), || health))
-    })?;
-    context.until("the cluster reports both conflicts", || {
-        let health = cluster.find(leader % 3 + 1)?.health()?;
-        let is_reported = |role| health.contains(&format!("two processes claim to be {role} {leader}"));
-        Ok(Probe::holds(is_reported("broker") && is_reported("controller"), || health.clone()))
-    })?;
+        session.step(&format!("do = 'kill', node = {leader}"))?;
+        progress(session, "orders", 1500)?;
+        session.act("the copy has not taken its place", |cluster| {
+            ensure_not_registered(cluster, &copy, leader)
+        })?;
+        start(session, leader)?;
+        session.step("wait = 'in-sync', topic = 'orders'")?;
+        session.step("wait = 'quorum-in-sync'")?;
 
-    context.kill(&mut cluster, leader)?;
-    orders.go_on(context, 1500)?;
-    context.step("the copy has not taken its place", || ensure_not_registered(&cluster, &copy, leader))?;
-    context.start(&mut cluster, leader)?;
-    context.partitions("every replica is in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    context.quorum_in_sync(&cluster)?;
-
-    drop(copy);
-    context.until_healthy(&cluster)?;
-    orders.verify(context, &cluster)?;
-    context.finish(&cluster)
+        drop(copy);
+        session.step("wait = 'healthy', node = 'all'")
+    })
 }
 
 fn ensure_not_registered(cluster: &Cluster, copy: &CopiedNode, id: i32) -> anyhow::Result<()> {
@@ -60,39 +59,38 @@ fn ensure_not_registered(cluster: &Cluster, copy: &CopiedNode, id: i32) -> anyho
 }
 
 fn restore_beside(context: &TestContext) -> anyhow::Result<()> {
-    let cluster = context.cluster(&Layout::new(3, 1).directory_bytes(256 * MIB))?;
-    let orders = Orders::start(context, &cluster, &NewTopic::on_three_nodes(ORDERS), &Orders::light_load())?;
-    context.quorum_in_sync(&cluster)?;
-    let original = cluster.operator();
-    let before = original.partition_offsets(ORDERS)?;
+    Run::parse(ORDERS)?.run_and(context, |session| {
+        session.step("wait = 'quorum-in-sync'")?;
+        let original = session.cluster().operator();
+        let before = original.partition_offsets("orders")?;
 
-    let (copies, restored) =
-        context.step("restore every node at a new address", || cluster.restore_beside())?;
-    orders.go_on(context, 300)?;
-    context.quorum_in_sync(&cluster)?;
-    // Read the quorum epoch only now, because pausing the nodes to snapshot their disks may have caused an
-    // election.
-    let epoch = context.until("the original has a leader", || Ok(Probe::Ready(original.quorum()?.epoch)))?;
-    context.until("the restored cluster has the records of its time", || {
-        for (id, copy) in (1..).zip(&copies) {
-            if restored.advertised_host(id)? != Some(copy.ip.to_string()) {
-                return Ok(Probe::NotYet(format!("the copy of broker {id} is not registered")));
+        let (copies, restored) =
+            session.act("restore every node at a new address", |cluster| cluster.restore_beside())?;
+        progress(session, "orders", 300)?;
+        session.step("wait = 'quorum-in-sync'")?;
+        // Read the quorum epoch only now, because pausing the nodes to snapshot their disks may have caused an
+        // election.
+        let epoch =
+            context.until("the original has a leader", || Ok(Probe::Ready(original.quorum()?.epoch)))?;
+        context.until("the restored cluster has the records of its time", || {
+            for (id, copy) in (1..).zip(&copies) {
+                if restored.advertised_host(id)? != Some(copy.ip.to_string()) {
+                    return Ok(Probe::NotYet(format!("the copy of broker {id} is not registered")));
+                }
             }
-        }
-        let found = restored.partition_offsets(ORDERS)?;
-        let has_all = before.iter().all(|(partition, then)| {
-            found.get(partition).is_some_and(|now| now.high_watermark >= then.high_watermark)
-        });
-        Ok(Probe::holds(has_all, || format!("{found:?} lacks some of {before:?}")))
-    })?;
-    context.step("delete the topic there", || Ok(restored.delete_topic(ORDERS)?))?;
+            let found = restored.partition_offsets("orders")?;
+            let has_all = before.iter().all(|(partition, then)| {
+                found.get(partition).is_some_and(|now| now.high_watermark >= then.high_watermark)
+            });
+            Ok(Probe::holds(has_all, || format!("{found:?} lacks some of {before:?}")))
+        })?;
+        context.step("delete the topic there", || Ok(restored.delete_topic("orders")?))?;
 
-    orders.go_on(context, 300)?;
-    context.step("the original cluster is unchanged", || {
-        ensure!(original.quorum()?.epoch == epoch, "the quorum has had an election");
-        (1..).zip(&copies).try_for_each(|(id, copy)| ensure_not_registered(&cluster, copy, id))
-    })?;
-    context.until_healthy(&cluster)?;
-    orders.verify(context, &cluster)?;
-    context.finish(&cluster)
+        progress(session, "orders", 300)?;
+        session.act("the original cluster is unchanged", |cluster| {
+            ensure!(original.quorum()?.epoch == epoch, "the quorum has had an election");
+            (1..).zip(&copies).try_for_each(|(id, copy)| ensure_not_registered(cluster, copy, id))
+        })?;
+        session.step("wait = 'healthy', node = 'all'")
+    })
 }

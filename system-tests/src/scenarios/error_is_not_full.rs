@@ -2,13 +2,12 @@
 
 use anyhow::{Context as _, ensure};
 
-use crate::clients::operator::{NewTopic, PartitionView};
-use crate::clients::workload::Load;
-use crate::cluster::Layout;
-use crate::scenario::{Scenario, TestContext, Tier};
-use crate::wait::TIMEOUT;
+use super::shared::{progress, start_after};
+use crate::cluster::Cluster;
+use crate::engine::{Run, Scenario, TestContext, Tier};
+use crate::wait::Probe;
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "error-is-not-full",
     shows: "A disk that returns I/O errors is never treated as full: it stays offline until the broker \
             restarts, and nothing is lost.",
@@ -16,39 +15,29 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
+const PLAN: &str = "
+    cluster = { nodes = 1, directories = 2, directory_size = '64MiB' }
+    topic = [{ name = 'orders', partitions = 2 }]
+    producer = [{ topic = 'orders' }]
+    step = [{ wait = 'progress', topic = 'orders', records = 200 }, { do = 'break', node = 1, directory = 0 }]";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(1, 2))?;
-    context.create(&cluster, &NewTopic::new("orders", vec![vec![1]; 2]))?;
-    let orders = context.load(
-        &cluster,
-        &Load { records_per_second: Some(200), record_bytes: 1 << 10, ..Load::new("orders", 2) },
-    )?;
-    context.progress("records are written", &orders, 200)?;
+    Run::parse(PLAN)?.run_and(context, |session| {
+        session.until("one partition has lost its leader", |cluster| {
+            let led = led(cluster)?;
+            Ok(Probe::holds(led == 1, || format!("{led} have one")))
+        })?;
+        session.step("do = 'repair', node = 1")?;
+        progress(session, "orders", 400)?;
+        ensure!(led(session.cluster())? == 1, "the directory came back without a restart");
 
-    let node = cluster.nodes().first().context("no node")?;
-    let disk = node.directories.first().context("no directory")?;
-    context.step("every write to data-0 fails", || disk.break_writes())?;
-    let operator = cluster.operator();
-    let led = || -> anyhow::Result<usize> {
-        let partitions = operator.partitions("orders")?.context("orders is gone")?;
-        Ok(partitions.iter().filter(|partition| partition.is_led()).count())
-    };
-    context.until("one partition has lost its leader", || {
-        let led = led()?;
-        Ok(crate::wait::Probe::holds(led == 1, || format!("{led} have one")))
-    })?;
+        start_after(session, "stop", 1)?;
+        session.step("wait = 'in-sync', topic = 'orders'")?;
+        progress(session, "orders", 200)
+    })
+}
 
-    context.step("the disk is repaired", || disk.repair())?;
-    context.progress("the other partition continues", &orders, 400)?;
-    ensure!(led()? == 1, "the directory came back without a restart");
-
-    context.step("start the broker again", || {
-        cluster.node(1)?.stop(TIMEOUT)?;
-        cluster.node(1)?.start()?;
-        cluster.wait_until_ready()
-    })?;
-    context.partitions("both have leaders again", &cluster, "orders", PartitionView::is_whole)?;
-    context.progress("both take records", &orders, 200)?;
-    context.verify(&cluster, orders.stop(), Vec::new())?;
-    context.finish(&cluster)
+fn led(cluster: &Cluster) -> anyhow::Result<usize> {
+    let partitions = cluster.operator().partitions("orders")?.context("orders is gone")?;
+    Ok(partitions.iter().filter(|partition| partition.is_led()).count())
 }

@@ -3,15 +3,12 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
-
-use crate::clients::operator::{NewTopic, PartitionView};
+use super::shared::start;
 use crate::clients::workload::{Fate, History, Load, Outcome, Pipeline, Read, Sent, Written, read_all};
-use crate::cluster::{Cluster, Layout, MIB};
-use crate::scenario::{Scenario, TestContext, Tier};
+use crate::engine::{Run, Scenario, Session, TestContext, Tier};
 use crate::wait::Probe;
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "exactly-once",
     shows: "Workers that read, write and commit in transactions copy every committed record once, whichever coordinators fill up, die or move.",
     tier: Tier::Long,
@@ -20,63 +17,49 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const PARTITIONS: i32 = 3;
 
+const PLAN: &str = "
+    cluster.directory_size = '512MiB'
+    topic = [
+      { name = 'orders', config.min.insync.replicas = 2 },
+      { name = 'invoices', config.min.insync.replicas = 2 },
+    ]
+    producer = [{ topic = 'orders', count = 3, transaction_records = 10 }]";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(3, 1).directory_bytes(512 * MIB))?;
-    for topic in ["orders", "invoices"] {
-        context.create(&cluster, &NewTopic::on_three_nodes(topic))?;
-    }
-    let load = Load { producers: 3, record_bytes: 1 << 10, ..Load::new("orders", PARTITIONS) };
-    let load = Load { records_per_second: Some(200), transaction_records: Some(10), ..load };
-    let orders = context.load(&cluster, &load)?;
-    let pipeline = Pipeline::start(&cluster.bootstrap(), "orders", "invoices", 2)?;
-    wait_for_copies(context, &pipeline)?;
+    Run::parse(PLAN)?.run_and(context, |session| {
+        let pipeline = Pipeline::start(&session.cluster().bootstrap(), "orders", "invoices", 2)?;
+        wait_for_copies(session, &pipeline)?;
+        for node in 1..=3 {
+            session.step(&format!("do = 'fill', node = {node}"))?;
+            wait_for_copies(session, &pipeline)?;
+            session.step(&format!("do = 'free', node = {node}"))?;
+            session.step("wait = 'in-sync', topic = 'orders'")?;
+            session.step(&format!("do = 'kill', node = {node}"))?;
+            wait_for_copies(session, &pipeline)?;
+            start(session, node)?;
+            session.step("wait = 'in-sync', topic = 'orders'")?;
+        }
 
-    for node in 1..=3 {
-        let disk = |cluster: &Cluster, fill: bool| {
-            let node = cluster.nodes().iter().find(|found| found.id == node).context("no such node")?;
-            let disk = node.directories.first().context("no directory")?;
-            if fill { disk.fill() } else { disk.unfill() }
-        };
-        context.step(&format!("fill node {node}'s directory"), || disk(&cluster, true))?;
-        wait_for_copies(context, &pipeline)?;
-        context.step("give the space back", || disk(&cluster, false))?;
-        is_whole(context, &cluster)?;
-        context.step(&format!("kill node {node}"), || {
-            cluster.node(node)?.kill();
-            Ok(())
+        let expected = invoices(&session.verify("orders")?);
+        let ends = (0..PARTITIONS).map(|partition| (partition, 0)).collect();
+        session.until("every order has its invoice", |cluster| {
+            let timeout = Duration::from_secs(60);
+            let found =
+                read_all(&cluster.bootstrap(), "invoices", &ends, context.clock(), timeout)?.read.len();
+            let wanted = expected.sent.len();
+            Ok(Probe::holds(found >= wanted, || format!("there are {found} of {wanted} invoices")))
         })?;
-        wait_for_copies(context, &pipeline)?;
-        context.step(&format!("start node {node}"), || {
-            cluster.node(node)?.start()?;
-            cluster.wait_until_ready()
-        })?;
-        is_whole(context, &cluster)?;
-    }
-
-    let history = context.verify(&cluster, orders.stop(), Vec::new())?;
-    let expected = invoices(&history);
-    let ends = (0..PARTITIONS).map(|partition| (partition, 0)).collect();
-    context.until("every order has its invoice", || {
-        let timeout = Duration::from_secs(60);
-        let found = read_all(&cluster.bootstrap(), "invoices", &ends, context.clock(), timeout)?.read.len();
-        let wanted = expected.sent.len();
-        Ok(Probe::holds(found >= wanted, || format!("there are {found} of {wanted} invoices")))
-    })?;
-    drop(pipeline);
-    context.verify(&cluster, expected, Vec::new())?;
-    context.finish(&cluster)
-}
-
-fn wait_for_copies(context: &TestContext, pipeline: &Pipeline) -> anyhow::Result<()> {
-    let goal = pipeline.copied() + 300;
-    context.until("orders are copied", || {
-        let copied = pipeline.copied();
-        Ok(Probe::holds(copied >= goal, || format!("{copied} of {goal} orders are copied")))
+        drop(pipeline);
+        context.verify(session.cluster(), expected, Vec::new()).map(drop)
     })
 }
 
-fn is_whole(context: &TestContext, cluster: &Cluster) -> anyhow::Result<()> {
-    context.partitions("all replicas are in sync again", cluster, "orders", PartitionView::is_whole)
+fn wait_for_copies(session: &mut Session<'_>, pipeline: &Pipeline) -> anyhow::Result<()> {
+    let goal = pipeline.copied() + 300;
+    session.until("orders are copied", |_| {
+        let copied = pipeline.copied();
+        Ok(Probe::holds(copied >= goal, || format!("{copied} of {goal} orders are copied")))
+    })
 }
 
 /// Builds the expected output of the exactly-once pipeline: one record for each record that was read from the input

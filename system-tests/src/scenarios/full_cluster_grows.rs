@@ -1,12 +1,12 @@
 //! An empty broker joins a full cluster.
 
-use crate::clients::operator::NewTopic;
-use crate::clients::workload::Load;
-use crate::cluster::{Layout, MIB};
-use crate::scenario::{PADDING, Scenario, TestContext, Tier};
+use anyhow::Context as _;
+
+use super::shared::{PADDING, fill_every_node, replicated_leader, start, start_after};
+use crate::engine::{Run, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "full-cluster-grows",
     shows: "Replicas are copied from full brokers to an empty one, through a power loss and a kill. It takes \
             over their leadership, and the broker that they left comes back online.",
@@ -16,33 +16,38 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const NEW: i32 = 4;
 
+const PLAN: &str = "
+    cluster = { nodes = 4, directory_size = '40MiB', separate_controller = true }
+    topic = [{ name = 'orders', replicas = [[1, 2, 3], [2, 3, 1], [3, 1, 2]], create = false, config.min.insync.replicas = 2 }]
+    producer = [{ topic = 'orders', rate = 600, record_size = '16KiB', autostart = false }]
+    step = [{ do = 'stop', node = 4 }, { do = 'create-topic', topic = 'orders' }]";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let layout = Layout { power_loss: true, ..Layout::new(4, 1) }.directory_bytes(40 * MIB);
-    let mut cluster = context.cluster_with_controller(&layout)?;
-    context.stop(&mut cluster, NEW)?;
-    context.create(&cluster, &NewTopic::on_three_nodes("orders"))?;
-    let load = Load { records_per_second: Some(600), ..Load::new("orders", 3) };
-    let written = context.fill_every_node(&cluster, &load)?.abandon();
+    let mut run = Run::parse(PLAN)?;
+    run.layout.power_loss = true;
+    run.run_and(context, |session| {
+        fill_every_node(session, "orders")?;
+        session.step("do = 'stop-producer', topic = 'orders', abandon = true")?;
+        session.step("do = 'resize', node = 4, size = '256MiB'")?;
+        start(session, NEW)?;
 
-    cluster.disk(NEW, 0)?.resize(256 * MIB)?;
-    context.start(&mut cluster, NEW)?;
-    let source = context.replicated_leader(&cluster, "orders")?;
-    let operator = cluster.operator();
-    context.until("move the replicas of node 1 to the new node", || {
-        (0..3).try_for_each(|partition| operator.reassign("orders", partition, &[2, 3, NEW]))?;
-        Ok(Probe::Ready(operator.reassign(PADDING, 0, &[NEW])?))
-    })?;
-    context.power_cycle(&mut cluster, source)?;
-    context.kill(&mut cluster, NEW)?;
-    context.start(&mut cluster, NEW)?;
+        let source = replicated_leader(session, "orders")?;
+        session.until("move the replicas of node 1 to the new node", |cluster| {
+            let operator = cluster.operator();
+            (0..3).try_for_each(|partition| operator.reassign("orders", partition, &[2, 3, NEW]))?;
+            Ok(Probe::Ready(operator.reassign(PADDING, 0, &[NEW])?))
+        })?;
+        start_after(session, "power-loss", source)?;
+        start_after(session, "kill", NEW)?;
 
-    context.partitions("the new node leads, and node 1 has no replica", &cluster, "orders", |partition| {
-        partition.leader == Some(NEW) && !partition.replicas.contains(&1)
-    })?;
-    context.partitions("the only replica of a partition has moved too", &cluster, PADDING, |partition| {
-        !partition.replicas.contains(&1)
-    })?;
-    context.directory_state(&mut cluster, 1, "online")?;
-    context.verify_from_zero(&cluster, written)?;
-    context.finish(&cluster)
+        session.step("wait = 'partitions', topic = 'orders', leader = 4, replicas = [2, 3, 4]")?;
+        session.until("the only replica of a partition has moved too", |cluster| {
+            let partitions = cluster.operator().partitions(PADDING)?.context("there is no such topic")?;
+            Ok(Probe::holds(partitions.iter().all(|it| !it.replicas.contains(&1)), || {
+                format!("{partitions:?}")
+            }))
+        })?;
+        session.step("wait = 'online', node = 1")?;
+        session.step("do = 'read-back', topic = 'orders'")
+    })
 }

@@ -1,11 +1,9 @@
 //! Tests that consumers can read while every disk stays full.
 
-use crate::clients::operator::NewTopic;
-use crate::clients::workload::Load;
-use crate::cluster::{Layout, MIB};
-use crate::scenario::{Scenario, TestContext, Tier};
+use super::shared::{fill_every_node, replicated_leader, start_after};
+use crate::engine::{Run, Scenario, TestContext, Tier};
 
-pub(crate) const THREE_NODES: Scenario = Scenario {
+pub(super) const THREE_NODES: Scenario = Scenario {
     name: "full-cluster-reads",
     shows: "With every disk of three nodes full, consumers read every committed transaction and no aborted one, \
             also after a power loss of the leader, a kill of every node and a restart.",
@@ -13,7 +11,7 @@ pub(crate) const THREE_NODES: Scenario = Scenario {
     play: |context| run(context, 3),
 };
 
-pub(crate) const ONE_NODE: Scenario = Scenario {
+pub(super) const ONE_NODE: Scenario = Scenario {
     name: "full-node-reads",
     shows: "A single full node serves every committed transaction and no aborted one, also after a kill and a \
             restart.",
@@ -21,34 +19,41 @@ pub(crate) const ONE_NODE: Scenario = Scenario {
     play: |context| run(context, 1),
 };
 
-fn run(context: &TestContext, nodes: u8) -> anyhow::Result<()> {
-    let layout = Layout { power_loss: true, ..Layout::new(nodes, 1) }
-        .directory_bytes(32 * MIB)
-        .property("transaction.state.log.min.isr", nodes.min(2))
-        .property("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000);
-    let mut cluster = context.cluster(&layout)?;
-    let topic = NewTopic::spread("ledger", 3, nodes.into()).config("min.insync.replicas", nodes.min(2));
-    context.create(&cluster, &topic)?;
-    // Use short timeouts, because the transaction that hits the full disk stays open until it times out.
-    let load = Load { transaction_records: Some(30), ..Load::new("ledger", 3) }
-        .client("message.timeout.ms", "10000")
-        .client("transaction.timeout.ms", "10000");
-    let written = context.fill_every_node(&cluster, &load)?.abandon();
-    context.verify_from_zero(&cluster, written.clone())?;
+const READ_BACK: &str = "do = 'read-back', topic = 'ledger'";
 
-    if nodes > 1 {
-        let leader = context.replicated_leader(&cluster, "ledger")?;
-        context.power_cycle(&mut cluster, leader)?;
-        context.verify_from_zero(&cluster, written.clone())?;
-        context.replicated_leader(&cluster, "ledger")?;
-    }
-    context.kill_all(&mut cluster)?;
-    context.verify_from_zero(&cluster, written.clone())?;
-    for node in layout.node_ids().map(i32::from) {
-        context.stop(&mut cluster, node)?;
-        context.start(&mut cluster, node)?;
-    }
-    context.verify_from_zero(&cluster, written)?;
-    context.is_full("the disks are still full", &cluster, "ledger")?;
-    context.finish(&cluster)
+fn run(context: &TestContext, nodes: u8) -> anyhow::Result<()> {
+    let min_isr = nodes.min(2);
+    let mut run = Run::parse(&format!(
+        "cluster = {{ nodes = {nodes}, directory_size = '32MiB' }}
+         broker.transaction.state.log.min.isr = {min_isr}
+         broker.transaction.abort.timed.out.transaction.cleanup.interval.ms = 1000
+         topic = [{{ name = 'ledger', partitions = 3, config.min.insync.replicas = {min_isr} }}]
+
+         [[producer]]
+         topic = 'ledger'
+         rate = 'unlimited'
+         record_size = '16KiB'
+         transaction_records = 30
+         autostart = false
+         # The transaction that meets the full disk stays open until it times out.
+         config = {{ message.timeout.ms = 10000, transaction.timeout.ms = 10000 }}"
+    ))?;
+    run.layout.power_loss = true;
+    run.run_and(context, |session| {
+        fill_every_node(session, "ledger")?;
+        session.step("do = 'stop-producer', topic = 'ledger', abandon = true")?;
+        session.step(READ_BACK)?;
+
+        if nodes > 1 {
+            let leader = replicated_leader(session, "ledger")?;
+            start_after(session, "power-loss", leader)?;
+            session.step(READ_BACK)?;
+            replicated_leader(session, "ledger")?;
+        }
+        start_after(session, "kill", "'all'")?;
+        session.step(READ_BACK)?;
+        (1..=nodes).try_for_each(|node| start_after(session, "stop", node))?;
+        session.verify("ledger")?;
+        session.step("wait = 'full', topic = 'ledger'")
+    })
 }

@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use crate::clients::operator::NewTopic;
-use crate::clients::workload::Pipeline;
-use crate::cluster::{Cluster, Layout};
-use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
+use super::shared::create_without;
+use crate::clients::workload::{Load, Pipeline};
+use crate::engine::{Run, Scenario, Session, TestContext, Tier};
 use crate::wait::{self, Probe};
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "group-coordinator-dies",
     shows: "An exactly-once worker resumes after its group coordinator has left the cluster, even where the client library blocks.",
     tier: Tier::Long,
@@ -20,35 +19,39 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 /// test cannot observe the refresh.
 const CLIENT_REFRESH: Duration = Duration::from_secs(3);
 
+const PLAN: &str = "
+    cluster.directory_size = '64MiB'
+    step = [{ wait = 'running', node = 'all' }]";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(3, 1))?;
-    let dying = context.until("the group has a coordinator", || {
-        Ok(Probe::Ready(cluster.operator().group_coordinator("copiers-of-orders")?))
-    })?;
-    let survivor = dying % 3 + 1;
-    context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![survivor]]))?;
-    context.create(&cluster, &NewTopic::new("invoices", vec![vec![survivor]]))?;
-    let pipeline = Pipeline::start(&cluster.bootstrap(), ORDERS, "invoices", 1)?;
+    Run::parse(PLAN)?.run_and(context, |session| {
+        let dying = session.until("the group has a coordinator", |cluster| {
+            Ok(Probe::Ready(cluster.operator().group_coordinator("copiers-of-orders")?))
+        })?;
+        create_without(session, "orders", dying)?;
+        create_without(session, "invoices", dying)?;
+        let pipeline = Pipeline::start(&session.cluster().bootstrap(), "orders", "invoices", 1)?;
 
-    let mut total = 0;
-    let mut copy_more = |cluster: &Cluster| {
-        total += context.write(cluster, ORDERS, 20)?.acknowledged();
-        context.until("the orders are copied", || {
-            Ok(Probe::holds(pipeline.copied() == total, || {
-                format!("{} of {total} are copied", pipeline.copied())
-            }))
-        })
-    };
-    copy_more(&cluster)?;
+        let mut total = 0;
+        let mut copy_more = |session: &mut Session<'_>| {
+            let load =
+                Load { record_bytes: 4 << 10, records_per_second: Some(500), ..Load::new("orders", 1) };
+            let producers = context.load(session.cluster(), &load)?;
+            context.progress("write to orders", &producers, 20)?;
+            total += producers.stop().acknowledged();
+            session.until("the orders are copied", |_| {
+                Ok(Probe::holds(pipeline.copied() == total, || {
+                    format!("{} of {total} are copied", pipeline.copied())
+                }))
+            })
+        };
+        copy_more(session)?;
 
-    // Stop the group coordinator gracefully, so that it disappears from Metadata responses before its connections
-    // close. librdkafka then discards the broker while still caching it as the coordinator, which is the state in
-    // which `send_offsets_to_transaction` can hang.
-    context.stop(&mut cluster, dying)?;
-    wait::pause(CLIENT_REFRESH);
-    copy_more(&cluster)?;
-
-    drop(pipeline);
-    context.start(&mut cluster, dying)?;
-    context.finish(&cluster)
+        // Stop the group coordinator gracefully, so that it disappears from Metadata responses before its connections
+        // close. librdkafka then discards the broker while still caching it as the coordinator, which is the state in
+        // which `send_offsets_to_transaction` can hang.
+        session.step(&format!("do = 'stop', node = {dying}"))?;
+        wait::pause(CLIENT_REFRESH);
+        copy_more(session)
+    })
 }

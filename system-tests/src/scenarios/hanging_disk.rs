@@ -1,11 +1,9 @@
 //! A disk hangs.
 
-use crate::clients::operator::{NewTopic, PartitionView};
-use crate::clients::workload::Load;
-use crate::cluster::Layout;
-use crate::scenario::{Scenario, TestContext, Tier};
+use super::shared::directories_apart;
+use crate::engine::{Run, Scenario, TestContext, Tier};
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "hanging-disk",
     shows: "A directory whose disk hangs blocks only its own partitions, which resume when the disk \
             responds.",
@@ -13,26 +11,23 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
-fn run(context: &TestContext) -> anyhow::Result<()> {
-    let cluster = context.cluster(&Layout::new(1, 2))?;
-    for topic in ["stuck", "calm"] {
-        context.create(&cluster, &NewTopic::new(topic, vec![vec![1]]))?;
-    }
-    let hanging = context.directories_apart(&cluster, "stuck-0", "calm-0")?;
-    let load = |topic| Load { records_per_second: Some(200), record_bytes: 1 << 10, ..Load::new(topic, 1) };
-    let stuck = context.load(&cluster, &load("stuck"))?;
-    let calm = context.load(&cluster, &load("calm"))?;
-    context.progress("both take records", &stuck, 200)?;
+const PLAN: &str = "
+    cluster = { nodes = 1, directories = 2, directory_size = '64MiB' }
+    topic = [{ name = 'stuck' }, { name = 'calm' }]
+    producer = [{ topic = 'stuck' }, { topic = 'calm' }]
+    step = [{ wait = 'progress', topic = 'stuck', records = 200 }]";
 
-    let disk = cluster.disk(1, hanging)?;
-    context.step("its disk hangs", || disk.hang())?;
-    // Wait for many records, to show that requests for the hung disk do not gradually block all of the broker's
-    // request threads.
-    context.progress("the other directory continues", &calm, 1_000)?;
-    context.step("the disk responds", || disk.repair())?;
-    context.progress("the partition that was stuck continues", &stuck, 200)?;
-    context.partitions("it is led", &cluster, "stuck", PartitionView::is_whole)?;
-    context.verify(&cluster, calm.stop(), Vec::new())?;
-    context.verify(&cluster, stuck.stop(), Vec::new())?;
-    context.finish(&cluster)
+fn run(context: &TestContext) -> anyhow::Result<()> {
+    Run::parse(PLAN)?.run_and(context, |session| {
+        let hanging = directories_apart(session, "stuck-0", "calm-0")?;
+        // Wait for many records, to show that requests for the hung disk do not gradually block all of the broker's
+        // request threads.
+        session.steps(&format!(
+            "do = 'hang', node = 1, directory = {hanging}
+             wait = 'progress', topic = 'calm', records = 1000
+             do = 'repair', node = 1
+             wait = 'progress', topic = 'stuck', records = 200
+             wait = 'in-sync', topic = 'stuck'"
+        ))
+    })
 }

@@ -1,12 +1,10 @@
 //! A broker is killed at each stage of filling its disk and recovering.
 
-use crate::clients::operator::NewTopic;
-use crate::clients::workload::Load;
-use crate::cluster::{Cluster, Layout, MIB};
-use crate::scenario::{Scenario, TestContext, Tier};
+use super::shared::{progress, start_after};
+use crate::engine::{Run, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "killed-at-every-stage",
     shows: "A broker loses nothing when it is killed while its disk fills, while it is full, during \
             start-up, while space is reclaimed, or as it comes back online.",
@@ -14,49 +12,37 @@ pub(crate) const SCENARIO: Scenario = Scenario {
     play: run,
 };
 
+const PLAN: &str = "
+    cluster = { nodes = 1, directory_size = '64MiB' }
+    topic = [{ name = 'orders', partitions = 2 }, { name = 'flood', partitions = 2 }]
+    producer = [
+      { topic = 'orders', rate = 100, record_size = '16KiB' },
+      { topic = 'flood', rate = 1000, record_size = '16KiB', check = false },
+    ]
+    step = [{ wait = 'progress', topic = 'flood', records = 500 }]";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(1, 1))?;
-    for topic in ["orders", "flood"] {
-        context.create(&cluster, &NewTopic::new(topic, vec![vec![1]; 2]))?;
-    }
-    let orders = context.load(&cluster, &Load { records_per_second: Some(100), ..Load::new("orders", 2) })?;
-    let flood = context.load(&cluster, &Load { records_per_second: Some(1_000), ..Load::new("flood", 2) })?;
-    context.progress("the disk fills", &flood, 500)?;
-    kill(context, &mut cluster, "kill the broker and start it")?;
-    context.is_full("the disk is full", &cluster, "flood")?;
-    kill(context, &mut cluster, "kill the broker and start it, full")?;
+    Run::parse(PLAN)?.run_and(context, |session| {
+        start_after(session, "kill", 1)?;
+        session.step("wait = 'full', topic = 'flood'")?;
+        start_after(session, "kill", 1)?;
 
-    context.step("start it once more, and kill it after its first log line", || {
-        let node = cluster.node(1)?;
-        node.kill();
-        let before = node.log().len();
-        node.start()?;
-        crate::wait::until(context.timeout(), || {
-            Ok(Probe::holds(node.log().len() > before, || "it has logged nothing".into()))
+        session.step("do = 'kill', node = 1")?;
+        let logged = session.cluster().find(1)?.log().len();
+        session.step("do = 'start', node = 1")?;
+        session.until("it logs its first line", |cluster| {
+            Ok(Probe::holds(cluster.find(1)?.log().len() > logged, || "it has logged nothing".into()))
         })?;
-        node.kill();
-        node.start()?;
-        cluster.wait_until_ready()
-    })?;
+        start_after(session, "kill", 1)?;
 
-    context.give_up(flood);
-    context.step("delete flood", || Ok(cluster.operator().delete_topic("flood")?))?;
-    kill(context, &mut cluster, "kill the broker at once and start it")?;
-    context.space_is_back(&cluster, 48 * MIB)?;
-    context.has_space("the other topic has space again", &cluster, "orders")?;
+        session.step("do = 'stop-producer', topic = 'flood'")?;
+        session.step("do = 'delete-topic', topic = 'flood'")?;
+        start_after(session, "kill", 1)?;
+        session.step("wait = 'used-below', node = 1, size = '48MiB', label = 'the space is back'")?;
+        session.step("wait = 'has-space', topic = 'orders'")?;
 
-    kill(context, &mut cluster, "kill the broker, which has just returned, and start it")?;
-    context.has_space("it has space again", &cluster, "orders")?;
-    context.progress("it takes records", &orders, 100)?;
-
-    context.verify(&cluster, orders.stop(), Vec::new())?;
-    context.finish(&cluster)
-}
-
-fn kill(context: &TestContext, cluster: &mut Cluster, name: &str) -> anyhow::Result<()> {
-    context.step(name, || {
-        cluster.node(1)?.kill();
-        cluster.node(1)?.start()?;
-        cluster.wait_until_ready()
+        start_after(session, "kill", 1)?;
+        session.step("wait = 'has-space', topic = 'orders'")?;
+        progress(session, "orders", 100)
     })
 }

@@ -3,46 +3,46 @@
 use anyhow::ensure;
 use kafka_protocol::error::ResponseError;
 
-use crate::clients::operator::{NewTopic, PartitionView};
-use crate::cluster::Layout;
-use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
+use super::shared::start;
+use crate::engine::{Run, Scenario, TestContext, Tier};
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "min-isr-changes",
     shows: "Changing min.insync.replicas neither makes a stale replica electable nor leaves a partition without a leader.",
     tier: Tier::Long,
     play: run,
 };
 
-const MIN_ISR: &str = "min.insync.replicas";
+const PLAN: &str = "
+    cluster = { directory_size = '64MiB', separate_controller = true }
+    broker = { min.insync.replicas = 2, controlled.shutdown.wait.ms = 0 }
+    topic = [{ name = 'orders', replicas = [[2, 3]] }]
+    producer = [{ topic = 'orders', rate = 500, record_size = '4KiB', autostart = false }]
+    step = [{ do = 'stop', node = 3 }, { wait = 'partitions', topic = 'orders', isr = [2] }]";
 
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let layout = Layout::new(3, 1).property(MIN_ISR, 2).property("controlled.shutdown.wait.ms", 0);
-    let mut cluster = context.cluster_with_controller(&layout)?;
-    let operator = cluster.operator();
-    context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![2, 3]]))?;
+    Run::parse(PLAN)?.run_and(context, |session| {
+        session.act("a value for one broker is refused", |cluster| {
+            let result = cluster.operator().configure_brokers(Some(2), &[("min.insync.replicas", "1")]);
+            let code = result.err().and_then(|error| error.code());
+            ensure!(code == Some(ResponseError::InvalidConfig), "the error code is {code:?}");
+            Ok(())
+        })?;
 
-    context.stop(&mut cluster, 3)?;
-    context.partitions("the leader is alone", &cluster, ORDERS, |partition| partition.in_sync == [2])?;
-    context.step("a value for one broker is refused", || {
-        let result = operator.configure_brokers(Some(2), &[(MIN_ISR, "1")]);
-        let code = result.err().and_then(|error| error.code());
-        ensure!(code == Some(ResponseError::InvalidConfig), "the error code is {code:?}");
-        Ok(())
-    })?;
+        session.steps(
+            "do = 'configure-brokers', config.min.insync.replicas = 1
+             do = 'start-producer', topic = 'orders'
+             wait = 'progress', topic = 'orders'
+             do = 'stop-producer', topic = 'orders'
+             do = 'stop', node = 2
+             wait = 'no-leader', topic = 'orders'
+             do = 'configure-brokers', config.min.insync.replicas = 2",
+        )?;
 
-    context.step("lower it for the cluster", || Ok(operator.configure_brokers(None, &[(MIN_ISR, "1")])?))?;
-    let written = context.write(&cluster, ORDERS, 100)?;
-
-    context.stop(&mut cluster, 2)?;
-    context.partitions("there is no leader", &cluster, ORDERS, |partition| !partition.is_led())?;
-    context.step("raise it again", || Ok(operator.configure_brokers(None, &[(MIN_ISR, "2")])?))?;
-
-    // Restart the out-of-date replica, node 3, first. If it were wrongly elected leader, the check below would find
-    // records missing.
-    context.start(&mut cluster, 3)?;
-    context.start(&mut cluster, 2)?;
-    context.partitions("both replicas are in sync", &cluster, ORDERS, PartitionView::is_whole)?;
-    context.verify_from_zero(&cluster, written)?;
-    context.finish(&cluster)
+        // Restart the out-of-date replica, node 3, first. If it were wrongly elected leader, the final check would find
+        // records missing.
+        start(session, 3)?;
+        start(session, 2)?;
+        session.step("wait = 'in-sync', topic = 'orders'")
+    })
 }

@@ -3,11 +3,11 @@
 
 use anyhow::ensure;
 
-use crate::clients::operator::NewTopic;
-use crate::cluster::Layout;
-use crate::scenario::{ORDERS, Scenario, TestContext, Tier};
+use super::shared::start;
+use crate::cluster::tail;
+use crate::engine::{Run, Scenario, TestContext, Tier};
 
-pub(crate) const SCENARIO: Scenario = Scenario {
+pub(super) const SCENARIO: Scenario = Scenario {
     name: "refused-starts",
     shows: "An authorizer that is not enforced and an empty meta.properties stop start-up with a message that names them, and cost no record.",
     tier: Tier::Default,
@@ -16,29 +16,32 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 const AUTHORIZER: &str = "authorizer.class.name";
 
+const PLAN: &str = "
+    cluster = { nodes = 1, directory_size = '64MiB' }
+    topic = [{ name = 'orders' }]
+    producer = [{ topic = 'orders', rate = 500, record_size = '4KiB' }]
+    step = [
+      { wait = 'progress', topic = 'orders', records = 50 },
+      { do = 'stop-producer', topic = 'orders' },
+      { do = 'stop', node = 1 },
+    ]";
+
 fn run(context: &TestContext) -> anyhow::Result<()> {
-    let mut cluster = context.cluster(&Layout::new(1, 1))?;
-    context.create(&cluster, &NewTopic::new(ORDERS, vec![vec![1]]))?;
-    let written = context.write(&cluster, ORDERS, 50)?;
-    context.stop(&mut cluster, 1)?;
+    Run::parse(PLAN)?.run_and(context, |session| {
+        let authorizer = session.cluster().find(1)?.setting(AUTHORIZER);
+        session.act("name an unknown authorizer", |cluster| {
+            cluster.node(1)?.configure(AUTHORIZER, Some("com.example.UnknownAuthorizer"))
+        })?;
+        session.step(&format!("do = 'start-refused', node = 1, contains = '{AUTHORIZER}'"))?;
+        session.act("undo that", |cluster| cluster.node(1)?.configure(AUTHORIZER, authorizer.as_deref()))?;
 
-    let authorizer = cluster.node(1)?.setting(AUTHORIZER);
-    cluster.node(1)?.configure(AUTHORIZER, Some("com.example.UnknownAuthorizer"))?;
-    context.start_is_refused(&mut cluster, 1, AUTHORIZER)?;
-    cluster.node(1)?.configure(AUTHORIZER, authorizer.as_deref())?;
-
-    context.step("empty every meta.properties", || {
-        cluster
-            .node(1)?
-            .disks()
-            .try_for_each(|disk| disk.shell("cp meta.properties saved && : >meta.properties"))
-    })?;
-    let message = context.start_is_refused(&mut cluster, 1, "meta.properties")?;
-    ensure!(!message.contains("random-uuid"), "it recommends a new cluster id: {message}");
-    context.step("restore them", || {
-        cluster.node(1)?.disks().try_for_each(|disk| disk.shell("mv saved meta.properties"))
-    })?;
-    context.start(&mut cluster, 1)?;
-    context.verify_from_zero(&cluster, written)?;
-    context.finish(&cluster)
+        let on_every_disk =
+            |script| format!("do = 'run-on-disk', node = 1, directory = 'all', command = '{script}'");
+        session.step(&on_every_disk("cp meta.properties saved && : >meta.properties"))?;
+        session.step("do = 'start-refused', node = 1, contains = 'meta.properties'")?;
+        let message = tail(&session.cluster().find(1)?.log(), 8);
+        ensure!(!message.contains("random-uuid"), "it recommends a new cluster id: {message}");
+        session.step(&on_every_disk("mv saved meta.properties"))?;
+        start(session, 1)
+    })
 }

@@ -1,11 +1,10 @@
 //! Tests that tiered storage lets a topic grow far larger than the local disk.
 
-use crate::clients::operator::NewTopic;
-use crate::clients::workload::Load;
-use crate::cluster::{Layout, MIB, StoreKind};
-use crate::scenario::{Scenario, TestContext, Tier, TieredCluster};
+use super::shared::{progress, run_tiered, start};
+use crate::cluster::StoreKind;
+use crate::engine::{Run, Scenario, TestContext, Tier};
 
-pub(crate) const DIRECTORY: Scenario = Scenario {
+pub(super) const DIRECTORY: Scenario = Scenario {
     name: "tiering-outgrows-disk",
     shows: "With tiered storage, a node takes ten times its disk in transactions. Consumers read every committed one \
             and no aborted one, also after a kill of the node and a power loss of the store.",
@@ -13,36 +12,36 @@ pub(crate) const DIRECTORY: Scenario = Scenario {
     play: |context| run(context, StoreKind::Directory),
 };
 
-pub(crate) const S3: Scenario = Scenario {
+pub(super) const S3: Scenario = Scenario {
     name: "tiering-outgrows-disk-s3",
     shows: "As tiering-outgrows-disk, with an S3 server.",
     tier: Tier::Long,
     play: |context| run(context, StoreKind::S3),
 };
 
-const DISK_BYTES: u64 = 24 * MIB;
+/// The number of records that are as large as the disk.
+const DISK_RECORDS: u64 = 384;
+
+const PLAN: &str = "
+    cluster = { nodes = 1, directory_size = '24MiB' }
+    broker.log.dir.ballast.bytes = 2_097_152
+    topic = [{ name = 'archive', partitions = 2, config = { remote.storage.enable = true, local.retention.bytes = 1 } }]
+
+    [[producer]]
+    topic = 'archive'
+    # A producer that outruns the uploads would keep filling the disk and backing off.
+    rate = 100
+    record_size = '64KiB'
+    transaction_records = 8
+    config = { message.timeout.ms = 600_000, transaction.timeout.ms = 600_000 }";
 
 fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
-    let layout = Layout { ballast_bytes: 2 * MIB, ..Layout::new(1, 1) }.directory_bytes(DISK_BYTES);
-    let tiered = &mut context.tiered_cluster(layout, kind)?;
-    let TieredCluster { cluster, store } = tiered;
-    context.create(cluster, &NewTopic::spread("archive", 2, 1).tiered())?;
-    let load = Load { record_bytes: 64 << 10, transaction_records: Some(8), ..Load::new("archive", 2) };
-    // Limit the rate, because a producer that outruns the uploads would keep filling the disk and backing off.
-    let load = Load { records_per_second: Some(100), ..load }
-        .client("message.timeout.ms", "600000")
-        .client("transaction.timeout.ms", "600000");
-    let producers = context.load(cluster, &load)?;
-    for disks in 1..=10 {
-        let records = DISK_BYTES / load.record_bytes as u64;
-        context.progress(&format!("write {disks} times the size of the disk"), &producers, records)?;
-    }
-    let written = producers.stop();
-    context.verify_from_zero(cluster, written.clone())?;
+    run_tiered(context, Run::parse(PLAN)?, kind, |session, store| {
+        (0..10).try_for_each(|_| progress(session, "archive", DISK_RECORDS))?;
+        session.step("do = 'read-back', topic = 'archive'")?;
 
-    context.kill(cluster, 1)?;
-    context.step("the store loses its power", || store.lose_power())?;
-    context.start(cluster, 1)?;
-    context.verify_from_zero(cluster, written)?;
-    context.finish(cluster)
+        session.step("do = 'kill', node = 1")?;
+        context.step("the store loses its power", || store.lose_power())?;
+        start(session, 1)
+    })
 }

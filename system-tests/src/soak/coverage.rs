@@ -25,6 +25,15 @@ impl Coverage {
         }
     }
 
+    /// A line with the number of runs of each feature.
+    pub(crate) fn faults(&self) -> String {
+        let counts = self.0.iter().filter(|((row, column), _)| row == column);
+        format!(
+            "runs with each fault: {}",
+            Vec::from_iter(counts.map(|((fault, _), runs)| format!("{fault} {runs}"))).join(", ")
+        )
+    }
+
     fn pairs(&self) -> usize {
         self.0.keys().filter(|(row, column)| row != column).count()
     }
@@ -59,6 +68,8 @@ impl fmt::Display for Coverage {
         write!(f, "   {:NAME_WIDTH$}", "")?;
         (1..=used.len()).try_for_each(|number| write!(f, "{number:width$}"))?;
 
+        // Random clusters have no applications, so their faults are not missing.
+        let unused = Vec::from_iter(unused.into_iter().filter(|it| POSSIBLE.0.contains_key(&(*it, *it))));
         if !unused.is_empty() {
             let names: Vec<_> = unused.iter().map(Feature::to_string).collect();
             write!(f, "\nin no run: {}", names.join(", "))?;

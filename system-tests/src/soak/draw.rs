@@ -9,8 +9,10 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::Feature;
 use super::events::Choices;
+use super::own::OwnScenario;
 use super::setup::Setup;
-use crate::action::Action;
+use crate::plan::Task;
+use crate::plan::action::Action;
 
 /// The default number of events generated per seed.
 pub(crate) const EVENTS: usize = 8;
@@ -24,6 +26,8 @@ const FAULT_KINDS: std::ops::RangeInclusive<usize> = 3..=6;
 pub(crate) struct Event {
     pub(super) feature: Feature,
     pub(super) actions: Vec<Action>,
+    /// A fault of an application or its connections, and its end. These leave the cluster as it is.
+    pub(super) tasks: Vec<Task>,
 }
 
 /// The cluster and the events that a seed generates.
@@ -48,9 +52,35 @@ impl Draw {
         let events = (0..events).filter_map(|_| {
             let feature = *faults.choose(&mut random)?;
             let candidates = Choices::draw(&setup, damaged_node, &mut random).of(feature);
-            Some(Event { feature, actions: candidates.choose(&mut random)?.clone() })
+            Some(Event { feature, actions: candidates.choose(&mut random)?.clone(), tasks: Vec::new() })
         });
         let events = events.collect();
+        Self { setup, events }
+    }
+
+    /// Generates events for a user's scenario, of the kinds that `is_wanted`.
+    pub(super) fn for_own(
+        own: &OwnScenario,
+        seed: u64,
+        events: usize,
+        is_wanted: impl Fn(Feature) -> bool,
+    ) -> Self {
+        let mut random = StdRng::seed_from_u64(seed);
+        let setup = own.setup();
+        let draw_event = |feature, random: &mut StdRng| {
+            if OwnScenario::tolerates(feature) {
+                let actions = Choices::draw(&setup, 1, random).of(feature).choose(random)?.clone();
+                return Some(Event { feature, actions, tasks: Vec::new() });
+            }
+            Some(Event { feature, actions: Vec::new(), tasks: own.draw(feature, random)? })
+        };
+        let mut faults = Vec::from_iter(
+            Feature::all().filter(|it| is_wanted(*it) && draw_event(*it, &mut random).is_some()),
+        );
+        faults.shuffle(&mut random);
+        faults.truncate(random.random_range(FAULT_KINDS));
+        let events =
+            (0..events).filter_map(|_| draw_event(*faults.choose(&mut random)?, &mut random)).collect();
         Self { setup, events }
     }
 
@@ -60,13 +90,12 @@ impl Draw {
     }
 
     /// Returns the features that a run actually exercised: those of the cluster, plus those of each event whose last
-    /// action appears in the `performed` step names.
+    /// action or first task appears in the `performed` step names.
     pub(crate) fn features_in(&self, performed: &[&str]) -> BTreeSet<Feature> {
         self.features_where(|event| {
-            event.actions.last().is_some_and(|action| {
-                let name = action.to_string();
-                performed.iter().any(|step| step.starts_with(&name))
-            })
+            let name =
+                event.actions.last().map(Action::to_string).or(event.tasks.first().map(Task::to_string));
+            name.is_some_and(|name| performed.iter().any(|step| step.starts_with(&name)))
         })
     }
 

@@ -9,11 +9,11 @@ use rustix::io::Errno;
 
 use super::Feature;
 use super::setup::{ACCOUNTS, MIRRORED, ORDERS, Setup};
-use crate::action::{
+use crate::plan::FLOOD;
+use crate::plan::action::{
     Action, DiskAction, Disks, NodeAction, Nodes, RISKS, SLOW_BYTES_PER_SECOND, SegmentAction, Settings,
     StoreAction, TopicAction,
 };
-use crate::step::FLOOD;
 
 /// The size of a clock jump: two hours, like a wrong time zone setting.
 const CLOCK_STEP_S: i64 = 2 * 3600;

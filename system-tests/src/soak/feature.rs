@@ -59,6 +59,12 @@ pub(crate) enum Feature {
     Retention,
     TopicChanges,
     Settings,
+
+    // Only the scenario of a user has these.
+    ApplicationPause,
+    ApplicationCrash,
+    ApplicationRestart,
+    ClientFaults,
 }
 
 impl Feature {

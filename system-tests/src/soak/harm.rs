@@ -2,7 +2,7 @@
 
 use quotafs::fault::Effect;
 
-use crate::action::{Action, DiskAction, Disks, NodeAction, SegmentAction, TopicAction};
+use crate::plan::action::{Action, DiskAction, Disks, NodeAction, SegmentAction, TopicAction};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Harm {

@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::ValueEnum as _;
 
-use super::{Draw, Feature};
-use crate::plan::read_text;
+use super::{Draw, Feature, OwnScenario, schedule};
+use crate::plan::{Plan, read_text};
 
 /// An entry in the known failures file: `soak SEED:FEATURE+FEATURE DESCRIPTION`. Either the seed or the features
 /// may be omitted.
@@ -65,15 +65,28 @@ pub(crate) struct Selection {
     /// The fault kinds to keep. If empty, all are kept.
     pub(crate) only: Vec<Feature>,
     pub(crate) known: Vec<KnownFailure>,
+    /// The scenario that gets the faults, in place of a random cluster.
+    pub(crate) own: Option<OwnScenario>,
 }
 
 impl Selection {
+    /// The plan that runs a draw of this selection.
+    pub(crate) fn plan(&self, name: &str, draw: &Draw) -> Plan {
+        schedule(name, draw, self.own.as_ref())
+    }
+
     /// Generates the cluster and events for `seed`, or returns `None` if the filter rejects the seed.
     pub(crate) fn draw(&self, seed: u64, events: usize) -> Option<Draw> {
-        let mut draw = Draw::new(seed, events);
-        draw.retain(|fault| {
-            !self.without.contains(&fault) && (self.only.is_empty() || self.only.contains(&fault))
-        });
+        let is_wanted =
+            |fault| !self.without.contains(&fault) && (self.only.is_empty() || self.only.contains(&fault));
+        let mut draw = match &self.own {
+            Some(own) => Draw::for_own(own, seed, events, is_wanted),
+            None => Draw::new(seed, events),
+        };
+        if self.own.is_some() && events > 0 && draw.events.is_empty() {
+            return None;
+        }
+        draw.retain(is_wanted);
         for known in &self.known {
             let drawn = draw.features();
             let applies = match known.features.as_slice() {

@@ -8,19 +8,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Feature;
 use super::draw::{Draw, Event};
 use super::events::setting;
 use super::harm::{Harm, harm, is_corruption, undo};
 use super::setup::{ACCOUNTS, IDLE, ORDERS, Setup, TOMBSTONE_RETENTION_MS};
 use super::space::Space;
-use crate::action::{Action, DiskAction, Disks, NodeAction, Nodes, StoreAction, TopicAction};
-use crate::plan::{Condition, Plan, PlanStep, Start, Task};
-use crate::step::FLOOD;
+use super::{Feature, OwnScenario};
+use crate::plan::FLOOD;
+use crate::plan::action::{Action, DiskAction, Disks, NodeAction, Nodes, StoreAction, TopicAction};
+use crate::plan::{ApplicationAction, Condition, Plan, PlanStep, Start, Task};
 
 /// The pause before each action. It is fixed because there is no way to observe that a fault has taken full
 /// effect.
 const DWELL: Duration = Duration::from_secs(1);
+/// The pause before a fault of an application, in which it can recover from the previous one and take up work.
+const APPLICATION_DWELL: Duration = Duration::from_secs(5);
 /// How long to sleep so that segments roll, or so that a broker notices that a directory is full.
 const SETTLE: Duration = Duration::from_secs(3);
 /// The duration of a long outage. Outages alternate between short and long, and a long one exceeds the broker session
@@ -32,9 +34,12 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(3);
 const PROBE_GROUPS: [&str; 3] = ["probe-0", "probe-1", "probe-2"];
 pub(super) const DAY_MS: u32 = 86_400_000;
 
-pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
+pub(super) fn schedule(name: &str, draw: &Draw, own: Option<&OwnScenario>) -> Plan {
     let features = draw.features();
-    let mut plan = draw.setup.plan(name);
+    let mut plan = match own {
+        Some(own) => draw.setup.with_flood(Plan { name: name.into(), ..own.0.clone() }),
+        None => draw.setup.plan(name),
+    };
     let names: Vec<_> = features.iter().map(Feature::to_string).collect();
     plan.description = format!("Random faults cost no acknowledged record: {}.", names.join(", "));
     if features.contains(&Feature::PowerLoss) && draw.setup.replicas == 1 {
@@ -47,7 +52,8 @@ pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
 
     let mut scheduler = Scheduler {
         setup: &draw.setup,
-        steps: Vec::new(),
+        steps: std::mem::take(&mut plan.steps),
+        has_orders: own.is_none(),
         state: State::default(),
         outages: 0,
         keeps_tombstones: false,
@@ -66,6 +72,8 @@ pub(crate) fn schedule(name: &str, draw: &Draw) -> Plan {
 struct Scheduler<'a> {
     setup: &'a Setup,
     steps: Vec<PlanStep>,
+    /// Whether the plan has the producer of [`ORDERS`].
+    has_orders: bool,
     state: State,
     /// The number of outages that have ended.
     outages: u32,
@@ -99,6 +107,14 @@ impl Scheduler<'_> {
             if event.feature != Feature::Advice || !self.state.space.is_full(action, self.setup.shape) {
                 self.add(action);
             }
+        }
+        if let Some((first, rest)) = event.tasks.split_first() {
+            // An application may need the cluster to shut down in time.
+            if matches!(first, Task::Application(ApplicationAction::Stop, _)) {
+                self.recover();
+            }
+            self.steps.push(PlanStep { start: Start::After(APPLICATION_DWELL), ..first.clone().into() });
+            self.steps.extend(rest.iter().cloned().map(PlanStep::from));
         }
     }
 
@@ -233,6 +249,7 @@ impl Scheduler<'_> {
             task: Task::Do(action.clone()),
             timeout,
             may_fail,
+            label: None,
         });
     }
 
@@ -281,7 +298,9 @@ impl Scheduler<'_> {
         let change = setting("log.cleaner.backoff.ms", &(1000 + self.outages).to_string());
         self.steps.push(Action::ConfigureBrokers(change).into());
         if self.setup.replicas == 3 && !self.state.space.is_any_full() {
-            self.wait(Condition::Progress(ORDERS.into(), 10));
+            if self.has_orders {
+                self.wait(Condition::Progress(ORDERS.into(), 10));
+            }
             self.wait_for_commits(IDLE);
         }
     }

@@ -10,7 +10,7 @@ use crate::clients::operator::NewTopic;
 use crate::clients::workload::{GroupType, Load};
 use crate::cluster::MIB;
 use crate::plan::{ClusterShape, Consumer, Plan, Producer};
-use crate::step::{FLOOD, flooding};
+use crate::plan::{FLOOD, flooding};
 
 /// The topic for idempotent producers and consumer groups.
 pub(super) const ORDERS: &str = "orders";
@@ -124,7 +124,6 @@ impl Setup {
     /// Builds a plan with this cluster and its workloads, but no steps yet.
     pub(super) fn plan(&self, name: &str) -> Plan {
         let mut plan = Plan::new(name, self.shape);
-        plan.broker.extend(BROKER.map(|(key, value)| (key.into(), value.into())));
         for topic in ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic", "default"] {
             plan.broker.insert(format!("{topic}.replication.factor"), self.replicas.to_string());
         }
@@ -139,10 +138,7 @@ impl Setup {
             plan.topics.push(topic);
             plan.producers.push(producer);
         }
-        plan.topics.push(self.topic(IDLE, 1, 0));
-        plan.topics.push(self.topic(FLOOD, 2, 0).config("min.insync.replicas", 1));
-        let load = Load { partitions: 2, records_per_second: Some(2), record_bytes: 128 << 10, ..flooding() };
-        plan.producers.push(Producer { check: false, ..Producer::new(load) });
+        let mut plan = self.with_flood(plan);
 
         let groups = [
             (Feature::ClassicGroup, GroupType::Classic),
@@ -156,8 +152,21 @@ impl Setup {
                 topic: ORDERS.into(),
                 members: 2,
                 kind,
+                autostart: true,
             });
         }
+        plan
+    }
+
+    /// Adds what every soak needs: defaults for the brokers, a topic for offset commits, and a load that fills disks.
+    pub(super) fn with_flood(&self, mut plan: Plan) -> Plan {
+        for (key, value) in BROKER {
+            plan.broker.entry(key.into()).or_insert(value.into());
+        }
+        plan.topics.push(self.topic(IDLE, 1, 0));
+        plan.topics.push(self.topic(FLOOD, 2, 0).config("min.insync.replicas", 1));
+        let load = Load { partitions: 2, records_per_second: Some(2), record_bytes: 128 << 10, ..flooding() };
+        plan.producers.push(Producer { check: false, ..Producer::new(load) });
         plan
     }
 
@@ -182,7 +191,9 @@ impl Setup {
             producer.tombstones = true;
         }
         match name {
-            ARCHIVE => (topic.tiered(), producer),
+            ARCHIVE => {
+                (topic.config("remote.storage.enable", true).config("local.retention.bytes", 1), producer)
+            }
             MIRRORED => (topic.config("remote.storage.enable", true), producer),
             _ => (topic, producer),
         }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::action::{Action, DiskAction, Disks, Nodes};
 use crate::plan::ClusterShape;
+use crate::plan::action::{Action, DiskAction, Disks, Nodes};
 
 /// Tracks which log directories have been filled since all of them last had free space.
 #[derive(Debug, Default)]

@@ -4,9 +4,9 @@ use std::path::Path;
 use super::harm::{Harm, harm, undo};
 use super::schedule::DAY_MS;
 use super::*;
-use crate::action::{Action, DiskAction, NodeAction, Nodes, TopicAction};
+use crate::plan::FLOOD;
+use crate::plan::action::{Action, DiskAction, NodeAction, Nodes, TopicAction};
 use crate::plan::{Condition, Plan, Task, parse_strictly};
-use crate::step::FLOOD;
 
 /// Asserts that a plan never injects more faults at once than the cluster can survive, without reusing the
 /// scheduler's logic.
@@ -53,7 +53,7 @@ fn every_seed_is_tolerable_also_with_events_left_out() {
     for seed in 0..500 {
         let mut draw = Draw::new(seed, EVENTS);
         while !draw.events.is_empty() {
-            assert_tolerable(&schedule(&format!("seed-{seed}"), &draw));
+            assert_tolerable(&schedule(&format!("seed-{seed}"), &draw, None));
             draw.events.remove(seed as usize % draw.events.len());
         }
     }
@@ -66,7 +66,7 @@ fn tombstones_do_not_expire_from_a_copy_until_its_restored_replicas_are_in_sync(
         let mut tombstones_expire = true;
         let mut has_copy = false;
         let mut is_catching_up = false;
-        for step in schedule("soak", &draw).steps {
+        for step in schedule("soak", &draw, None).steps {
             match step.task {
                 Task::Do(Action::Topic(TopicAction::Configure(settings), _)) => {
                     if let Some(retention_ms) = settings.get("delete.retention.ms") {
@@ -95,7 +95,7 @@ fn seeds_repeat_and_together_use_every_feature_and_action() {
     let mut features = BTreeSet::new();
     let mut names = BTreeSet::new();
     for draw in (0..200).map(|seed| Draw::new(seed, EVENTS)) {
-        let plan = schedule("soak", &draw);
+        let plan = schedule("soak", &draw, None);
         let read = parse_strictly(&plan.to_toml().unwrap(), Path::new("soak.toml")).unwrap();
         assert_eq!(format!("{read:?}"), format!("{plan:?}"));
         features.extend(draw.features());
@@ -104,7 +104,7 @@ fn seeds_repeat_and_together_use_every_feature_and_action() {
             _ => None,
         }));
     }
-    assert_eq!(features, Feature::all().collect());
+    assert_eq!(features, Feature::all().take_while(|it| *it != Feature::ApplicationPause).collect());
     // `restore-files` is not listed, because it runs as part of `heal`.
     let expected = "add-partitions break break-store change-address close-controller-port configure-brokers \
         configure-topic confirm-removal copy corrupt corrupt-segment delete-files delete-records delete-segment \
@@ -135,4 +135,22 @@ fn only_the_steps_that_matter_are_left() {
     });
     assert_eq!(short.unwrap(), [first, last]);
     assert!(tries < 40, "{tries}");
+}
+
+#[test]
+fn a_users_scenario_keeps_its_steps_and_gets_faults_of_every_tolerated_kind() {
+    let text = "topic = [{ name = 'a' }]\napplication = [{ name = 'shop', command = 'true' }]\nstep = [{ do = 'rejoin' }]";
+    let own = OwnScenario::new(parse_strictly(text, Path::new("own.toml")).unwrap()).unwrap();
+    let selection = Selection { own: Some(own), ..Selection::default() };
+    let mut features = BTreeSet::new();
+    for draw in (0..100).map(|seed| selection.draw(seed, EVENTS).unwrap()) {
+        let plan = selection.plan("own", &draw);
+        assert_eq!(plan.steps[0].to_string(), "rejoin");
+        let read = parse_strictly(&plan.to_toml().unwrap(), Path::new("own.toml")).unwrap();
+        assert_eq!(format!("{read:?}"), format!("{plan:?}"));
+        features.extend(draw.features());
+    }
+    let expected =
+        Feature::all().filter(|it| OwnScenario::tolerates(*it) || *it >= Feature::ApplicationPause);
+    assert_eq!(features, expected.collect());
 }

@@ -3,4 +3,5 @@
 mod endings;
 mod full_disk;
 mod planted_bugs;
+mod supervision;
 mod testbed;

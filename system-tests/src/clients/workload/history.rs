@@ -114,7 +114,7 @@ pub struct History {
     /// The records that were read.
     pub read: Vec<Read>,
     /// Each partition's log start offset. [`check`](crate::check::check) ignores missing records below it,
-    /// while [`verify`](crate::scenario::TestContext::verify) reports them unless the scenario explains their
+    /// while [`verify`](crate::engine::TestContext::verify) reports them unless the scenario explains their
     /// removal.
     pub starts: BTreeMap<i32, i64>,
     /// Whether every partition was read to its end after the last send. Loss is only checked if so.

@@ -1,7 +1,9 @@
 //! Derives a record's key, and whether the record is a tombstone, from its ID. The history of sent records therefore
 //! does not need to store either.
 
+use std::collections::HashMap;
 use std::fmt;
+use std::sync::Arc;
 
 use super::{Load, RecordId};
 
@@ -35,13 +37,15 @@ impl fmt::Display for Key {
 }
 
 /// How a producer workload chooses its record keys.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) enum Keys {
     /// The same keys are overwritten again and again.
     #[default]
     Cycling,
     /// Some keys are also deleted, and some are never written again.
     WithTombstones { partitions: u64 },
+    /// Another program chose the keys. Each record has a hash of its key, and whether it is a tombstone.
+    Listed(Arc<HashMap<RecordId, (u64, bool)>>),
 }
 
 impl Keys {
@@ -50,17 +54,23 @@ impl Keys {
         if has_tombstones { Self::WithTombstones { partitions } } else { Self::Cycling }
     }
 
-    pub(crate) fn key(self, record: RecordId) -> Key {
-        Key { producer: record.producer, number: self.place(record.sequence).0 }
+    pub(crate) fn key(&self, record: RecordId) -> Key {
+        let producer = if matches!(self, Self::Listed(_)) { 0 } else { record.producer };
+        Key { producer, number: self.place(record).0 }
     }
 
-    pub(crate) fn is_tombstone(self, record: RecordId) -> bool {
-        self.place(record.sequence).1
+    pub(crate) fn is_tombstone(&self, record: RecordId) -> bool {
+        self.place(record).1
     }
 
-    /// Returns the key number for the record with this sequence number, and whether that record is a tombstone.
-    fn place(self, sequence: u64) -> (u64, bool) {
-        let Self::WithTombstones { partitions } = self else { return (sequence % KEYS, false) };
+    /// Returns the record's key number, and whether it is a tombstone.
+    fn place(&self, record: RecordId) -> (u64, bool) {
+        let sequence = record.sequence;
+        let partitions = match self {
+            Self::Cycling => return (sequence % KEYS, false),
+            Self::Listed(keys) => return keys.get(&record).copied().unwrap_or((sequence, false)),
+            Self::WithTombstones { partitions } => partitions,
+        };
         let index = sequence / partitions;
         let slot = index % SLOTS;
         let round = index / SLOTS;

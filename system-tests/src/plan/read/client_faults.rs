@@ -2,8 +2,8 @@
 
 use super::fields::{Field, Fields, Result};
 use super::topic_name;
-use crate::action::Action;
 use crate::clients::operator::CLIENT_ID;
+use crate::plan::action::Action;
 use crate::plan::{Condition, Plan, Task};
 use crate::proxy::client_faults::{ClientFault, Effect, ErrorCode, api_name, names_topics, refusable_apis};
 

@@ -2,15 +2,16 @@
 //! wait conditions.
 
 use super::fields::{Field, Fields, Result};
-use super::{defined, topic_name};
-use crate::audit::{Delivery, Expectation, Input, Selector};
+use super::{defined, early_topic_name};
+use crate::check::output::{Delivery, Expectation, Selector};
+use crate::clients::Input;
 use crate::plan::{Condition, Plan};
 
 const COUNT_MAX: u32 = 1_000_000;
 
 pub(super) fn input(table: &Fields<'_>, plan: &Plan) -> Result<Input> {
     let field = table.required("topic")?;
-    let topic = topic_name(field, plan)?;
+    let topic = early_topic_name(field, plan)?;
     check_unwritten(field, &topic, plan)?;
 
     let count = |key| table.optional(key, |field| field.integer(1..=COUNT_MAX));
@@ -54,9 +55,9 @@ fn template_problem(text: &str) -> Option<String> {
 }
 
 pub(super) fn expectation(table: &Fields<'_>, plan: &Plan) -> Result<Expectation> {
-    let input = topic_name(table.required("input")?, plan)?;
+    let input = early_topic_name(table.required("input")?, plan)?;
     let field = table.required("output")?;
-    let output = topic_name(field, plan)?;
+    let output = early_topic_name(field, plan)?;
     if output == input {
         return Err(field.invalid("it must differ from `input`"));
     }

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
-use crate::action::Settings;
+use crate::plan::action::Settings;
 
 const DURATION_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 

@@ -1,6 +1,7 @@
 //! Reads and validates a scenario file. Every error names its line.
 
 mod client_faults;
+mod conditions;
 mod expectations;
 mod fields;
 mod properties;
@@ -14,7 +15,7 @@ use std::path::Path;
 use anyhow::{Context as _, anyhow, ensure};
 use toml::de::DeTable;
 
-use super::{ClusterShape, Plan, PlanStep, Task, VERSION};
+use super::{ApplicationAction, ClusterShape, Plan, PlanStep, Task, VERSION};
 use crate::cluster::{DIRECTORIES_MAX, MIB, NODES_MAX};
 use fields::{Field, Fields, Invalid, Result};
 
@@ -137,6 +138,9 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     if let Some(directory) = path.parent().filter(|directory| !directory.as_os_str().is_empty()) {
         plan.directory = directory.into();
     }
+    if let Some(directory) = file.optional("working_directory", Field::text)? {
+        plan.directory.push(directory);
+    }
     let cluster = file.get("cluster");
     let broker = file.get("broker");
     let [topics, producers, consumers, applications, inputs, expectations, steps] =
@@ -156,7 +160,14 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
             properties::broker_problem(key, value)
         })?;
     }
-    add(&mut plan, topics?, workloads::topic, |plan| &mut plan.topics)?;
+    for table in topics? {
+        let topic = workloads::topic(&table, &plan)?;
+        if table.optional("create", Field::boolean)? == Some(false) {
+            plan.later_topics.insert(topic.name.clone());
+        }
+        table.finish()?;
+        plan.topics.push(topic);
+    }
     add(&mut plan, producers?, workloads::producer, |plan| &mut plan.producers)?;
     add(&mut plan, consumers?, workloads::consumer, |plan| &mut plan.consumers)?;
     let applications = applications?;
@@ -166,7 +177,7 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     add(&mut plan, expectations?, expectations::expectation, |plan| &mut plan.expectations)?;
     add(&mut plan, steps?, step, |plan| &mut plan.steps)?;
     for (application, field) in plan.applications.iter().zip(autostarts) {
-        let start = Task::StartApplication(application.name.clone());
+        let start = Task::Application(ApplicationAction::Start, application.name.clone());
         if let Some(field) =
             field.filter(|_| !application.autostart && plan.steps.iter().all(|step| step.task != start))
         {
@@ -243,6 +254,17 @@ fn defined<'a>(field: Field<'_>, kind: &str, names: impl Iterator<Item = &'a Str
 
 fn topic_name(field: Field<'_>, plan: &Plan) -> Result<String> {
     defined(field, "[[topic]]", plan.topics.iter().map(|topic| &topic.name))
+}
+
+/// Reads the name of a topic that must exist before the first step.
+fn early_topic_name(field: Field<'_>, plan: &Plan) -> Result<String> {
+    let name = topic_name(field, plan)?;
+    if plan.later_topics.contains(&name) {
+        return Err(
+            field.invalid(format!("{name} has `create = false`, but this needs it before the first step"))
+        );
+    }
+    Ok(name)
 }
 
 fn node_id(field: Field<'_>, plan: &Plan) -> Result<i32> {

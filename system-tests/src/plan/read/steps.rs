@@ -7,12 +7,12 @@ use quotafs::fault::{Faults, Rule};
 use super::fields::{Field, Fields, Result};
 use super::properties::{broker_problem, topic_problem};
 use super::workloads::{PARTITIONS_MAX, command};
-use super::{DISK_BYTES_MAX, client_faults, defined, expectations, node_id, node_ids, topic_name};
-use crate::action::{
+use super::{DISK_BYTES_MAX, client_faults, defined, node_id, node_ids, topic_name};
+use crate::plan::action::{
     Action, DiskAction, Disks, NodeAction, Nodes, RISKS, SLOW_BYTES_PER_SECOND, SegmentAction, StoreAction,
     TopicAction,
 };
-use crate::plan::{Condition, DIRECTORY_STATES, Plan, PlanStep, Start, Task};
+use crate::plan::{ApplicationAction, Condition, Plan, PlanStep, Start, Task};
 
 const ACTIONS: &str = "fill, free, shrink, squeeze, resize, limit-files, slow, hang, break, lose-writes, fault, \
     repair, corrupt, delete-files, wipe, kill, stop, start, restart, upgrade, pause, resume, power-loss, \
@@ -21,10 +21,8 @@ const ACTIONS: &str = "fill, free, shrink, squeeze, resize, limit-files, slow, h
     start-application, stop-application, copy, restore-copy, start-copy, change-address, close-controller-port, \
     unmount-store, fill-store, break-store, repair-store, corrupt-segment, delete-segment, follow-advice, \
     drop-damaged, confirm-removal, accept-loss, delay-responses, reset-connections, lose-responses, fail-requests, \
-    repair-clients, kill-application";
-const CONDITIONS: &str = "in-sync, has-leader, no-leader, leads-nothing, out-of-sync, quorum-in-sync, online, \
-    saturated, stalled, detached, offline, used-below, progress, caught-up, running, exited, log, output, finished, \
-    command, commits, no-offsets, injected, written, processed";
+    repair-clients, kill-application, pause-application, resume-application, create-topic, start-producer, \
+    stop-producer, start-consumer, read-back, terminate, start-refused, run-on-disk";
 
 pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
     let reader = Reader { table, plan };
@@ -51,8 +49,17 @@ pub(super) fn step(table: &Fields<'_>, plan: &Plan) -> Result<PlanStep> {
         start,
         task,
         timeout,
+        label: table.optional("label", label)?,
         may_fail: table.optional("may_fail", Field::boolean)?.unwrap_or(false),
     })
+}
+
+fn label(field: Field<'_>) -> Result<String> {
+    let text = field.text()?;
+    if text.trim().is_empty() || text.contains(char::is_control) {
+        return Err(field.expected("one line of text"));
+    }
+    Ok(text.into())
 }
 
 /// Parses a step and validates its config values. Steps with `may_fail` are exempt, since they may set an invalid
@@ -69,9 +76,9 @@ pub(super) fn step_with_valid_properties(table: &Fields<'_>, plan: &Plan) -> Res
     Ok(step)
 }
 
-struct Reader<'a, 'b> {
-    table: &'a Fields<'b>,
-    plan: &'a Plan,
+pub(super) struct Reader<'a, 'b> {
+    pub(super) table: &'a Fields<'b>,
+    pub(super) plan: &'a Plan,
 }
 
 impl Reader<'_, '_> {
@@ -90,7 +97,7 @@ impl Reader<'_, '_> {
     }
 
     /// Reads the name of the step's action or condition, and uses it to identify the step in later error messages.
-    fn kind<'a>(&self, field: Field<'a>) -> Result<&'a str> {
+    pub(super) fn kind<'a>(&self, field: Field<'a>) -> Result<&'a str> {
         let name = field.text()?;
         self.table.title.replace(format!("the step `{}`", name.escape_debug()));
         Ok(name)
@@ -121,6 +128,9 @@ impl Reader<'_, '_> {
             self.check_store(field)?;
             return Ok(Task::Do(Action::Store(action)));
         }
+        if let Some(action) = ApplicationAction::ALL.into_iter().find(|action| action.name() == name) {
+            return Ok(Task::Application(action, self.application()?));
+        }
         Ok(match name {
             "follow-advice" => Task::Do(Action::FollowAdvice(self.nodes()?, self.risk()?)),
             "repair-clients" => Task::Do(Action::RepairClients(self.optional_nodes()?)),
@@ -129,14 +139,46 @@ impl Reader<'_, '_> {
             "configure-brokers" => {
                 Task::Do(Action::ConfigureBrokers(self.table.required("config")?.settings(|_, _| None)?))
             }
-            "accept-loss" => Task::AcceptLoss(topic_name(self.table.required("topic")?, self.plan)?),
+            "accept-loss" => Task::AcceptLoss(self.topic()?),
             "sleep" => Task::Sleep(self.table.required("for")?.duration()?),
             "run" => Task::Run(command(self.table.required("command")?)?),
-            "start-application" => Task::StartApplication(self.application()?),
-            "kill-application" => Task::KillApplication(self.application()?),
-            "stop-application" => Task::StopApplication(self.application()?),
+            "start-refused" => Task::Do(Action::StartRefused(self.nodes()?, self.text("contains")?)),
+            "start-producer" => Task::StartProducer(self.produced_topic()?),
+            "stop-producer" => Task::StopProducer {
+                topic: self.produced_topic()?,
+                abandon: self.table.optional("abandon", Field::boolean)?.unwrap_or(false),
+            },
+            "start-consumer" => Task::StartConsumer(self.defined_group()?),
+            "read-back" => Task::ReadBack(self.checked_topic()?),
             _ => return Err(field.invalid(format!("unknown action {name:?}; the actions are {ACTIONS}"))),
         })
+    }
+
+    pub(super) fn text(&self, key: &'static str) -> Result<String> {
+        self.table.required(key)?.text().map(String::from)
+    }
+
+    pub(super) fn topic(&self) -> Result<String> {
+        topic_name(self.table.required("topic")?, self.plan)
+    }
+
+    pub(super) fn produced_topic(&self) -> Result<String> {
+        let topics = self.plan.producers.iter().map(|producer| &producer.load.topic);
+        defined(self.table.required("topic")?, "[[producer]] for", topics)
+    }
+
+    fn checked_topic(&self) -> Result<String> {
+        let checked = self.plan.producers.iter().filter(|producer| producer.check);
+        defined(
+            self.table.required("topic")?,
+            "checked [[producer]] for",
+            checked.map(|producer| &producer.load.topic),
+        )
+    }
+
+    pub(super) fn defined_group(&self) -> Result<String> {
+        let groups = self.plan.consumers.iter().map(|consumer| &consumer.group);
+        defined(self.table.required("group")?, "[[consumer]] of the group", groups)
     }
 
     fn check_roles(&self, field: Field<'_>, action: NodeAction) -> Result<()> {
@@ -177,6 +219,7 @@ impl Reader<'_, '_> {
         let table = self.table;
         Ok(Some(match name {
             "resize" => DiskAction::Resize(table.required("size")?.size(4 << 10..=DISK_BYTES_MAX)?),
+            "run-on-disk" => DiskAction::Run(self.text("command")?),
             "limit-files" => DiskAction::LimitFiles(
                 table.optional("files", |files| files.integer(0..=1 << 30))?.unwrap_or(0),
             ),
@@ -222,13 +265,21 @@ impl Reader<'_, '_> {
         }
         let all =
             [Kill, Stop, Start, Restart, Upgrade, Pause, Resume, PowerLoss, RestoreFiles, Isolate, Heal];
-        let others = [CloseControllerPort, ChangeAddress, StartCopy, DropDamaged, ConfirmRemoval];
+        let others = [
+            CloseControllerPort,
+            ChangeAddress,
+            StartCopy,
+            DropDamaged,
+            ConfirmRemoval,
+            NodeAction::Terminate,
+        ];
         Ok(all.into_iter().chain(others).find(|action| action.name() == name))
     }
 
     fn topic_action(&self, name: &str) -> Result<Option<TopicAction>> {
         let table = self.table;
         Ok(Some(match name {
+            "create-topic" => TopicAction::Create,
             "delete-topic" => TopicAction::Delete,
             "recreate-topic" => TopicAction::Recreate,
             "delete-records" => TopicAction::DeleteRecords,
@@ -268,108 +319,16 @@ impl Reader<'_, '_> {
         Ok(topic)
     }
 
-    fn condition(&self, field: Field<'_>) -> Result<Condition> {
-        let name = self.kind(field)?;
-        let table = self.table;
-        let plan = self.plan;
-        if let Some(state) = DIRECTORY_STATES.into_iter().find(|state| *state == name) {
-            return Ok(Condition::Directory(
-                state,
-                self.nodes()?,
-                table.optional("directory", |index| self.index(index))?,
-            ));
-        }
-        let topic = || table.optional("topic", |topic| topic_name(topic, plan));
-        let contains = || table.required("contains")?.text().map(String::from);
-        Ok(match name {
-            "in-sync" => Condition::InSync(topic()?),
-            "has-leader" => Condition::HasLeader(topic()?),
-            "no-leader" => Condition::NoLeader(topic()?),
-            "leads-nothing" => Condition::LeadsNothing(self.nodes()?, topic()?),
-            "out-of-sync" => Condition::OutOfSync(self.nodes()?, topic()?),
-            "quorum-in-sync" => Condition::QuorumInSync,
-            "used-below" => Condition::UsedBelow(
-                self.nodes()?,
-                self.disks()?,
-                table.required("size")?.size(1..=DISK_BYTES_MAX)?,
-            ),
-            "progress" => Condition::Progress(
-                defined(
-                    table.required("topic")?,
-                    "[[producer]] for",
-                    plan.producers.iter().map(|producer| &producer.load.topic),
-                )?,
-                table.optional("records", |records| records.integer(1..=1 << 40))?.unwrap_or(100),
-            ),
-            "caught-up" => Condition::CaughtUp(self.group()?),
-            "commits" => Condition::Commits {
-                group: self.unused_group()?,
-                topic: topic_name(table.required("topic")?, plan)?,
-            },
-            "no-offsets" => Condition::NoOffsets {
-                group: super::name(table.required("group")?)?.into(),
-                topic: topic_name(table.required("topic")?, plan)?,
-            },
-            "injected" => client_faults::injected(table, plan)?,
-            "written" => expectations::written(table, plan)?,
-            "processed" => expectations::processed(table, plan)?,
-            "running" => Condition::Running(self.nodes()?),
-            "exited" => Condition::Exited(self.nodes()?),
-            "log" => Condition::Log(self.nodes()?, contains()?),
-            "output" => Condition::Output(self.application()?, contains()?),
-            "finished" => Condition::Finished(self.application()?),
-            "command" => Condition::Command(command(table.required("command")?)?),
-            _ => {
-                return Err(
-                    field.invalid(format!("unknown condition {name:?}; the conditions are {CONDITIONS}"))
-                );
-            }
-        })
-    }
-
-    fn application(&self) -> Result<String> {
+    pub(super) fn application(&self) -> Result<String> {
         let names = self.plan.applications.iter().map(|application| &application.name);
         defined(self.table.required("application")?, "[[application]]", names)
-    }
-
-    /// Reads the name of the consumer group that a step expects to catch up. Fails if no producer writes to the
-    /// group's topic, because the group would have nothing to read.
-    fn group(&self) -> Result<String> {
-        let field = self.table.required("group")?;
-        let group = defined(
-            field,
-            "[[consumer]] of the group",
-            self.plan.consumers.iter().map(|consumer| &consumer.group),
-        )?;
-        let is_written =
-            |topic: &String| self.plan.producers.iter().any(|producer| producer.load.topic == *topic);
-        match self
-            .plan
-            .consumers
-            .iter()
-            .any(|consumer| consumer.group == group && is_written(&consumer.topic))
-        {
-            true => Ok(group),
-            false => Err(field.invalid(format!("the topic of {group} has no [[producer]]"))),
-        }
-    }
-
-    /// Reads the name of a group that must have no consumers, because a non-empty group rejects commits from
-    /// non-members.
-    fn unused_group(&self) -> Result<String> {
-        let field = self.table.required("group")?;
-        let group = super::name(field)?;
-        match self.plan.consumers.iter().any(|consumer| consumer.group == group) {
-            true => Err(field.invalid(format!("{group} has a [[consumer]]; name another group"))),
-            false => Ok(group.into()),
-        }
     }
 
     fn optional_nodes(&self) -> Result<Option<Nodes>> {
         self.table.optional("node", |_| self.nodes())
     }
 
-    fn nodes(&self) -> Result<Nodes> {
+    pub(super) fn nodes(&self) -> Result<Nodes> {
         let field = self.table.required("node")?;
         let plan = self.plan;
         let selects = |step: &PlanStep| match &step.task {
@@ -386,14 +345,15 @@ impl Reader<'_, '_> {
             }
             Some("controller") => Ok(Nodes::Controller),
             Some("same") if plan.steps.iter().any(selects) => Ok(Nodes::Previous),
-            Some("same") => Err(field.invalid("no earlier step selects a node")),
+            Some("next") if plan.steps.iter().any(selects) => Ok(Nodes::Next),
+            Some("same" | "next") => Err(field.invalid("no earlier step selects a node")),
             Some(text) => {
                 let partition =
                     text.strip_prefix("leader of ").and_then(|partition| partition.rsplit_once('-'));
                 let partition =
                     partition.and_then(|(topic, index)| Some((topic, index.parse::<u16>().ok()?)));
                 let (topic, index) = partition.ok_or_else(|| {
-                    field.expected("an id, a list of ids, \"all\", \"controller\", \"leader of TOPIC-PARTITION\" or \"same\"")
+                    field.expected("an id, a list of ids, \"all\", \"controller\", \"leader of TOPIC-PARTITION\", \"same\" or \"next\"")
                 })?;
                 match plan
                     .topics
@@ -408,7 +368,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn disks(&self) -> Result<Disks> {
+    pub(super) fn disks(&self) -> Result<Disks> {
         let Some(field) = self.table.get("directory") else { return Ok(Disks::Logs) };
         match field.as_text() {
             None => self.index(field).map(Disks::Index),
@@ -419,7 +379,7 @@ impl Reader<'_, '_> {
         }
     }
 
-    fn index(&self, field: Field<'_>) -> Result<usize> {
+    pub(super) fn index(&self, field: Field<'_>) -> Result<usize> {
         field.integer(0..=self.plan.cluster.directories.saturating_sub(1))
     }
 }

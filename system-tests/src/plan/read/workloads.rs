@@ -5,7 +5,7 @@ use rdkafka::error::KafkaError;
 
 use super::fields::{Field, Fields, Result};
 use super::properties::topic_problem;
-use super::{name, node_ids, topic_name};
+use super::{early_topic_name, name, node_ids, topic_name};
 use crate::clients::operator::NewTopic;
 use crate::clients::workload::{GroupType, Load};
 use crate::plan::{Application, CommandLine, Consumer, Plan, Producer};
@@ -44,7 +44,7 @@ pub(super) fn topic(table: &Fields<'_>, plan: &Plan) -> Result<NewTopic> {
 
 pub(super) fn producer(table: &Fields<'_>, plan: &Plan) -> Result<Producer> {
     let field = table.required("topic")?;
-    let name = topic_name(field, plan)?;
+    let (name, autostart) = topic_and_autostart(table, plan)?;
     if plan.producers.iter().any(|producer| producer.load.topic == name) {
         return Err(field.invalid(format!("{name} has a [[producer]] already; raise its `count` instead")));
     }
@@ -77,7 +77,14 @@ pub(super) fn producer(table: &Fields<'_>, plan: &Plan) -> Result<Producer> {
         false => Err(field.invalid("it needs `check = true`")),
     })?;
     let tombstones = table.optional("tombstones", Field::boolean)?.unwrap_or(false);
-    Ok(Producer { load, check, max_latency, tombstones })
+    Ok(Producer { load, check, max_latency, tombstones, autostart })
+}
+
+fn topic_and_autostart(table: &Fields<'_>, plan: &Plan) -> Result<(String, bool)> {
+    let field = table.required("topic")?;
+    let autostart = table.optional("autostart", Field::boolean)?.unwrap_or(true);
+    let topic = if autostart { early_topic_name(field, plan) } else { topic_name(field, plan) };
+    Ok((topic?, autostart))
 }
 
 fn client_problem(key: &str, value: &str) -> Option<String> {
@@ -91,9 +98,11 @@ fn client_problem(key: &str, value: &str) -> Option<String> {
 }
 
 pub(super) fn consumer(table: &Fields<'_>, plan: &Plan) -> Result<Consumer> {
+    let (topic, autostart) = topic_and_autostart(table, plan)?;
     Ok(Consumer {
         group: unique(table.required("group")?, plan.consumers.iter().map(|consumer| &consumer.group))?,
-        topic: topic_name(table.required("topic")?, plan)?,
+        topic,
+        autostart,
         members: table.optional("members", |count| count.integer(1..=CLIENTS_MAX))?.unwrap_or(1),
         kind: table.optional("type", group_type)?.unwrap_or_default(),
     })
@@ -115,6 +124,7 @@ pub(super) fn application(table: &Fields<'_>, plan: &Plan) -> Result<Application
         command: command(table.required("command")?)?,
         environment: table.optional("env", |env| env.settings(|_, _| None))?.unwrap_or_default(),
         autostart: table.optional("autostart", Field::boolean)?.unwrap_or(true),
+        restart: table.optional("restart", Field::boolean)?.unwrap_or(false),
         wait_for_exit: table.optional("wait_for_exit", Field::boolean)?.unwrap_or(false),
     })
 }

@@ -119,7 +119,7 @@ impl Written {
         acknowledged.filter(|sent| self.is_committed(sent)).count() as u64
     }
 
-    fn is_committed(&self, sent: &Sent) -> bool {
+    pub(crate) fn is_committed(&self, sent: &Sent) -> bool {
         let fate = |transaction| self.transactions.get(&(sent.stamp.id.producer, transaction));
         sent.stamp.transaction.is_none_or(|transaction| fate(transaction) == Some(&Fate::Committed))
     }

@@ -1,0 +1,102 @@
+//! Draws faults for a user's own scenario file, in place of a random cluster and its workloads.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::ensure;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+
+use super::Feature;
+use super::setup::{IDLE, Setup};
+use crate::plan::action::Action;
+use crate::plan::{ApplicationAction, FLOOD, Plan, Task};
+use crate::proxy::client_faults::{ClientFault, Effect};
+
+/// The lengths of an application's pause. The last outlasts the default `session.timeout.ms` of 45 s.
+const PAUSES_S: [u64; 3] = [2, 12, 55];
+const DOWNTIME: Duration = Duration::from_secs(1);
+const CLIENT_FAULT_TIME: Duration = Duration::from_secs(4);
+
+/// A scenario file to which each seed adds steps.
+#[derive(Debug)]
+pub(crate) struct OwnScenario(pub(super) Plan);
+
+impl OwnScenario {
+    pub(crate) fn new(plan: Plan) -> anyhow::Result<Self> {
+        for name in [FLOOD, IDLE] {
+            ensure!(
+                plan.topics.iter().all(|topic| topic.name != name),
+                "the soak needs the topic name `{name}` for itself"
+            );
+        }
+        ensure!(
+            plan.heal,
+            "the soak removes its faults at the end, so the scenario cannot have `heal = false`"
+        );
+        Ok(Self(plan))
+    }
+
+    pub(super) fn setup(&self) -> Setup {
+        let plan = &self.0;
+        let number = |key: &str| plan.broker.get(key).and_then(|value| value.trim().parse().ok());
+        let internal = ["offsets.topic", "transaction.state.log"]
+            .map(|topic| number(&format!("{topic}.replication.factor")));
+        let own =
+            plan.topics.iter().flat_map(|topic| &topic.replicas).map(|ids| u8::try_from(ids.len()).ok());
+        let replicas = own.chain(internal).flatten().fold(plan.cluster.nodes.min(3), u8::min);
+        Setup { shape: plan.cluster, replicas, features: BTreeSet::new() }
+    }
+
+    /// Whether the cluster keeps every record through this kind of fault, whatever its topics' settings are.
+    pub(super) fn tolerates(feature: Feature) -> bool {
+        use Feature as F;
+        [
+            F::ForeignFile,
+            F::FullDisk,
+            F::NoInodes,
+            F::FullMetadata,
+            F::SlowDisk,
+            F::Crash,
+            F::Restart,
+            F::Pause,
+            F::Partition,
+            F::Firewall,
+        ]
+        .contains(&feature)
+    }
+
+    /// The steps of one event of a fault that only applications have. `None` for other kinds.
+    pub(super) fn draw(&self, feature: Feature, random: &mut StdRng) -> Option<Vec<Task>> {
+        use ApplicationAction::{Kill, Pause, Resume, Start, Stop};
+        // A batch job may have finished, and a step may not have started an application.
+        let services =
+            Vec::from_iter(self.0.applications.iter().filter(|it| it.autostart && !it.wait_for_exit));
+        let (begin, length, end) = match feature {
+            Feature::ApplicationPause => (Pause, Duration::from_secs(*PAUSES_S.choose(random)?), Resume),
+            Feature::ApplicationCrash => (Kill, DOWNTIME, Start),
+            Feature::ApplicationRestart => (Stop, DOWNTIME, Start),
+            Feature::ClientFaults => {
+                let effect =
+                    *[Effect::Reset, Effect::LoseResponse, Effect::Delay(DOWNTIME)].choose(random)?;
+                let fault = ClientFault {
+                    effect,
+                    apis: Vec::new(),
+                    topic: None,
+                    client_id: None,
+                    every: 3,
+                    count: None,
+                };
+                let [begin, end] = [Action::Client(fault, None), Action::RepairClients(None)].map(Task::Do);
+                return Some(vec![begin, Task::Sleep(CLIENT_FAULT_TIME), end]);
+            }
+            _ => return None,
+        };
+        let name = &services.choose(random)?.name;
+        Some(vec![
+            Task::Application(begin, name.clone()),
+            Task::Sleep(length),
+            Task::Application(end, name.clone()),
+        ])
+    }
+}
