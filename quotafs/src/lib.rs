@@ -44,6 +44,7 @@ mod deprecated;
 pub mod durability;
 pub mod fault;
 mod fuse;
+pub mod junit;
 mod mount;
 mod process;
 pub mod quota;

@@ -1,42 +1,27 @@
-//! JUnit's XML, which CI systems read.
+//! A run as JUnit XML.
 
-use maud::{PreEscaped, html};
+use quotafs::junit::{Suite, Verdict};
 
 use super::record::{RunRecord, TestOutcome};
 
-/// Renders a run as a JUnit XML document.
-#[must_use]
 pub(super) fn document(run: &RunRecord) -> String {
-    let failures = run.scenarios.iter().filter(|scenario| scenario.verdict.failure().is_some()).count();
-    let skipped =
-        run.scenarios.iter().filter(|scenario| matches!(scenario.verdict, TestOutcome::Skipped(_))).count();
-    let seconds = |seconds: f64| format!("{seconds:.3}");
-    html! {
-        (PreEscaped("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"))
-        testsuites {
-            testsuite name="system-tests" tests=(run.scenarios.len()) failures=(failures) skipped=(skipped) {
-                @for scenario in &run.scenarios {
-                    testcase classname=(as_xml_text(&scenario.target)) name=(as_xml_text(&scenario.name)) time=(seconds(scenario.duration_s)) {
-                        @match &scenario.verdict {
-                            TestOutcome::Held => {}
-                            TestOutcome::Failed(reason) => {
-                                @let reason = as_xml_text(reason);
-                                failure message=(reason.lines().next().unwrap_or_default()) { (reason) }
-                            }
-                            TestOutcome::Skipped(reason) => { skipped message=(as_xml_text(reason)) {} }
-                        }
-                    }
-                }
+    let mut suite = Suite::new("system-tests");
+    for scenario in &run.scenarios {
+        let (class, name) = (without_escapes(&scenario.target), without_escapes(&scenario.name));
+        let mut add = |verdict: Verdict<'_>| suite.add(&class, &name, Some(scenario.duration_s), verdict);
+        match &scenario.verdict {
+            TestOutcome::Held => add(Verdict::Passed),
+            TestOutcome::Failed(reason) => {
+                let details = &without_escapes(reason);
+                add(Verdict::Failed { message: details.lines().next().unwrap_or_default(), details });
             }
+            TestOutcome::Skipped(reason) => add(Verdict::Skipped(&without_escapes(reason))),
         }
     }
-    .into_string()
+    suite.to_xml(run.scenarios.iter().map(|scenario| scenario.duration_s).sum(), "")
 }
 
-/// Removes terminal escapes, and replaces the other characters that XML 1.0 cannot represent.
-fn as_xml_text(text: &str) -> String {
-    let is_invalid = |found: char| {
-        found.is_control() && !matches!(found, '\n' | '\t') || matches!(found, '\u{fffe}' | '\u{ffff}')
-    };
-    anstream::adapter::strip_str(text).to_string().replace(is_invalid, "\u{fffd}")
+/// Removes terminal escape sequences.
+fn without_escapes(text: &str) -> String {
+    anstream::adapter::strip_str(text).to_string()
 }
