@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use system_tests::cluster::target::sabotage::{Sabotage, Sabotaged};
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
-use system_tests::proxy::sabotage::{Sabotage, Sabotaged};
 use system_tests::report::TestOutcome;
 use system_tests::report::view::View;
 use system_tests::scenario::{self, Options, Suite};
@@ -66,7 +66,7 @@ mod checks {
     use system_tests::clients::operator::NewTopic;
     use system_tests::clients::workload::{GroupType, Load, LoadOptions};
     use system_tests::cluster::Layout;
-    use system_tests::proxy::sabotage::{Bug, Buggy};
+    use system_tests::cluster::target::sabotage::{Bug, Buggy};
     use system_tests::scenario::TestContext;
     use system_tests::wait::TIMEOUT;
 

@@ -76,8 +76,7 @@ pub(super) fn measure(cluster: &Cluster, plan: GroupPlan) -> anyhow::Result<Vec<
     wait::until(TIMEOUT, || {
         let mut connection = Connection::open(broker, REQUEST_TIMEOUT)?;
         let request = FindCoordinatorRequest::default().with_coordinator_keys(vec!["group-0".into()]);
-        connection.send(&request, 4)?;
-        let found = connection.receive::<FindCoordinatorRequest>(4)?.coordinators;
+        let found = connection.call(&request, 4)?.coordinators;
         Ok(Probe::holds(found.iter().all(|found| found.error_code == 0), || format!("{found:?}")))
     })?;
 

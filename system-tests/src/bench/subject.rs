@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 
-use super::raw::{self, Endpoint, Load};
+use super::raw::{self, Load};
 use super::{
     Measured, PARTITIONS, Plan, client, cpu_s, latency, processes, resident_mib, tls, until_all, usage,
 };
 use crate::clients::operator::{NewTopic, PartitionView};
 use crate::cluster::target::ClusterSpec;
 use crate::cluster::{Cluster, Layout, MIB, Node};
+use crate::protocol::Endpoint;
 use crate::wait::{self, Probe, TIMEOUT};
 
 pub(super) struct Subject {

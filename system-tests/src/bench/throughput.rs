@@ -5,11 +5,13 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 
 use super::client::{self, Transactional};
-use super::raw::{self, Codec, Consumer, Endpoint, Load, Producer, Shape};
+use super::raw::{self, Consumer, Load, Producer, Shape};
 use super::rows::Round;
 use super::subject::{Rate, Subject};
 use super::{Measured, PARTITIONS, in_parallel, resident_mib};
 use crate::clients::operator::NewTopic;
+use crate::protocol::Endpoint;
+use crate::protocol::batch::Codec;
 use crate::wait::{self, Probe, TIMEOUT};
 
 pub(super) const RAW_PRODUCED: [&str; 2] = ["raw: produced, MiB/s", "raw: broker CPU s per GiB produced"];

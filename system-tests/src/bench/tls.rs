@@ -2,13 +2,11 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
 
 use rcgen::{CertificateParams, KeyPair};
-use rustls::{ClientConfig, RootCertStore};
 
-use super::raw::Endpoint;
 use crate::cluster::Node;
+use crate::protocol::{Endpoint, security};
 use crate::wait::TIMEOUT;
 
 const PORT: u16 = 29_095;
@@ -34,11 +32,5 @@ pub(super) fn add_listener(node: &mut Node, directory: &Path) -> anyhow::Result<
     node.configure("ssl.keystore.location", Some(&key_store.to_string_lossy()))?;
     node.start()?;
 
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate.der().clone())?;
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(Endpoint { address, tls: Some(Arc::new(config)) })
+    Ok(Endpoint { tls: Some(security::trusting(certificate.der().clone())?), ..address.into() })
 }

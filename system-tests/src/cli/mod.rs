@@ -25,7 +25,7 @@ use signal_hook::iterator::Signals;
 
 use crate::cluster::RunFolder;
 use crate::cluster::backend::{self, Backend, Loopback, Namespaces, Ssh};
-use crate::proxy::sabotage::{self, Bug};
+use crate::cluster::target::sabotage::{self, Bug};
 use crate::{report, scenario, wait};
 
 /// How long after a termination signal the process is forced to exit. A running scenario's watchdog has a shorter

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
-use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
 
 use super::events::EventSource;
 use super::properties::{add_internal_listener, move_behind_proxy};
-use super::{Cluster, Node, proxy_runtime};
-use crate::proxy::client_faults::{self, ClientFault, Rules};
+use super::{Cluster, Node};
+use crate::proxy::Proxy;
+use crate::proxy::client_faults::{ClientFault, ClientFaults, Rules};
 
 /// The port of the plaintext-to-TLS forwarders in a secure cluster that has fault proxies. The proxies parse
 /// plaintext requests, so they sit in front of the forwarders.
@@ -22,13 +21,13 @@ pub(super) const FORWARDER_PORT: u16 = 29_292;
 pub(super) struct ClientProxies {
     rules: Arc<Mutex<Rules>>,
     pub(super) events: EventSource,
-    _runtime: Runtime,
+    _proxy: Proxy,
 }
 
 impl ClientProxies {
     /// Starts a proxy on each node's client address. The nodes must not have started yet.
     pub(super) fn start(nodes: &mut [Node], is_secure: bool) -> anyhow::Result<Self> {
-        let runtime = proxy_runtime()?;
+        let proxy = Proxy::new()?;
         let rules = Arc::default();
         let events = EventSource::default();
         for node in nodes {
@@ -37,16 +36,17 @@ impl ClientProxies {
             let front = node.address;
             if let Some(back) = move_behind_proxy(&mut node.settings, front) {
                 let back = if is_secure { SocketAddr::new(front.ip(), FORWARDER_PORT) } else { back };
-                let listener = runtime
-                    .block_on(TcpListener::bind(front))
-                    .with_context(|| format!("listening at {front}"))?;
                 let events = events.clone();
-                let on_end = move |rules: &Rules| record(&events, rules);
-                runtime.spawn(client_faults::serve(listener, node.id, back, Arc::clone(&rules), on_end));
+                let on_end = Box::new(move |rules: &Rules| record(&events, rules));
+                proxy.listen(
+                    front,
+                    back,
+                    ClientFaults { node: node.id, rules: Arc::clone(&rules), on_end },
+                )?;
             }
             node.write_properties()?;
         }
-        Ok(Self { rules, events, _runtime: runtime })
+        Ok(Self { rules, events, _proxy: proxy })
     }
 
     fn update(&self, change: impl FnOnce(&mut Rules)) {

@@ -500,12 +500,6 @@ fn create_node(
     })
 }
 
-/// The runtime for a cluster's proxies. Dropping it closes their connections.
-fn proxy_runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(2).thread_name("proxy").enable_all().build().context("starting the proxies")
-}
-
 /// Generates a random Kafka UUID: 16 bytes in URL-safe base64. The last character is fixed to `A`, because its
 /// four padding bits must be zero.
 fn random_id() -> String {

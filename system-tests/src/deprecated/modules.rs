@@ -12,10 +12,10 @@ pub mod operator {
     pub use crate::clients::operator::*;
 }
 
-/// The former path of [`crate::proxy::sabotage`].
-#[deprecated(note = "moved to `proxy::sabotage`")]
+/// The former path of [`crate::cluster::target::sabotage`].
+#[deprecated(note = "moved to `cluster::target::sabotage`")]
 pub mod sabotage {
-    pub use crate::proxy::sabotage::*;
+    pub use crate::cluster::target::sabotage::*;
 }
 
 /// The former path of [`crate::cluster::target`].

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kafka_protocol::ResponseError;
 use serde_json::{Map, Value};
 
-use super::batch_reader;
+use super::batch::to_json;
 use super::encode::CORRELATION_ID;
 use super::reader::Reader;
 use super::schema::{Api, Field, Kind};
@@ -79,7 +79,7 @@ impl Decoder<'_> {
             Kind::Struct => self.structure(field)?,
             Kind::String => self.sized(2)?.map(String::from_utf8_lossy).into(),
             Kind::Bytes => self.sized(4)?.map(|bytes| bytes.escape_ascii().to_string()).into(),
-            Kind::Records => self.sized(4)?.map(batch_reader::read).into(),
+            Kind::Records => self.sized(4)?.map(to_json::read).into(),
         })
     }
 

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::BufMut as _;
 use serde_json::Value;
 
-use super::batch_writer;
+use super::batch::from_json;
 use super::schema::{self, Api, Field, Kind};
 use crate::protocol::notation;
 
@@ -129,7 +129,7 @@ impl Encoder {
             Kind::Bytes | Kind::Records if value.is_null() => self.length(None, 4),
             Kind::String => self.sized(notation::text(value).as_bytes(), 2),
             Kind::Bytes => self.sized(&bytes(value)?, 4),
-            Kind::Records => self.sized(&batch_writer::write(value)?, 4),
+            Kind::Records => self.sized(&from_json::write(value)?, 4),
         }
         Ok(())
     }

@@ -7,8 +7,8 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
 use super::batch::whole_batches;
-use super::connection::{Connection, Endpoint};
-use super::name;
+use super::{TIMEOUT, name};
+use crate::protocol::{Connection, Endpoint};
 
 const FETCH_VERSION: i16 = 12;
 /// The defaults of `max.partition.fetch.bytes` and `fetch.max.bytes`.
@@ -27,7 +27,7 @@ pub(in crate::bench) struct Consumer {
 impl Consumer {
     pub(in crate::bench) fn open(broker: &Endpoint, topic: &str, partitions: i32) -> anyhow::Result<Self> {
         let offsets = (0..partitions).map(|partition| (partition, 0)).collect();
-        Ok(Self { connection: Connection::open(broker)?, topic: topic.to_owned(), offsets })
+        Ok(Self { connection: Connection::open(broker.clone(), TIMEOUT)?, topic: topic.to_owned(), offsets })
     }
 
     /// Reads to the high watermarks, and returns the size of the batches.

@@ -2,7 +2,6 @@
 //! same pre-encoded batches repeatedly, and does not decode the records that it fetches.
 
 mod batch;
-mod connection;
 mod consumer;
 mod producer;
 
@@ -14,13 +13,14 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{ListOffsetsRequest, MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-pub(super) use batch::{Codec, Shape};
-pub(super) use connection::Endpoint;
-use connection::{Connection, TIMEOUT};
+pub(super) use batch::Shape;
 pub(super) use consumer::Consumer;
 pub(super) use producer::Producer;
 
 use super::{PARTITIONS, in_parallel};
+use crate::protocol::{Connection, Endpoint};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A Produce version that both Kafka and Plimsoll support, and that identifies topics by name.
 pub(super) const PRODUCE_VERSION: i16 = 12;
@@ -80,7 +80,7 @@ pub(super) fn end_offset(leader: SocketAddr, topic: &str, partition: i32) -> any
     let latest = ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(-1);
     let topic = ListOffsetsTopic::default().with_name(name(topic)).with_partitions(vec![latest]);
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
-    let response = Connection::open(&leader.into())?.call(&request, 7)?;
+    let response = Connection::open(leader, TIMEOUT)?.call(&request, 7)?;
     let found = response.topics.iter().flat_map(|topic| &topic.partitions).next().context("no partition")?;
     ensure!(found.error_code == 0, "ListOffsets was refused with code {}", found.error_code);
     Ok(found.offset)
@@ -91,9 +91,9 @@ pub(super) fn time_to_first_response(broker: SocketAddr) -> anyhow::Result<Durat
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     let started = Instant::now();
     loop {
-        match Connection::open(&broker.into()).and_then(|mut connection| connection.call(&request, 12)) {
+        match Connection::open(broker, TIMEOUT).and_then(|mut connection| connection.call(&request, 12)) {
             Ok(response) if !response.brokers.is_empty() => return Ok(started.elapsed()),
-            Err(error) if started.elapsed() > TIMEOUT => return Err(error),
+            Err(error) if started.elapsed() > TIMEOUT => return Err(error.into()),
             Ok(_) if started.elapsed() > TIMEOUT => anyhow::bail!("Metadata lists no broker"),
             _ => std::thread::sleep(Duration::from_millis(1)),
         }

@@ -4,13 +4,12 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use bytes::BytesMut;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 
-use super::batch::{Shape, set_sequence};
-use super::connection::{Connection, Endpoint, TIMEOUT, frame};
-use super::{PRODUCE_VERSION, name};
+use super::{PRODUCE_VERSION, Shape, TIMEOUT, name};
+use crate::protocol::batch::set_producer;
+use crate::protocol::{Connection, Endpoint, typed};
 use crate::wait::{self, Probe};
 
 const TIMEOUT_MS: i32 = 30_000;
@@ -28,7 +27,7 @@ pub(in crate::bench) struct Producer {
 }
 
 struct Prepared {
-    frame: BytesMut,
+    frame: Vec<u8>,
     batch_bytes: usize,
     records: i32,
     sequence: i32,
@@ -45,8 +44,8 @@ impl Producer {
     ) -> anyhow::Result<Self> {
         let requests = batches.into_iter().map(|(partition, shape)| prepare(topic, partition, shape));
         let requests = requests.collect::<anyhow::Result<Vec<_>>>()?;
-        let mut connection = Connection::open(broker)?;
-        let producer_id = is_idempotent.then(|| producer_id(&mut connection)).transpose()?;
+        let mut connection = Connection::open(broker.clone(), TIMEOUT)?;
+        let producer_id = if is_idempotent { Some(producer_id(&mut connection)?) } else { None };
         let mut producer = Self { connection, requests, producer_id, sent: 0, in_flight: 0 };
         for index in 0..producer.requests.len() {
             // Retry, because a new topic's leaders may not have received its metadata yet.
@@ -68,17 +67,17 @@ impl Producer {
         if let Some(producer_id) = self.producer_id {
             let end = request.frame.len() - TRAILER_BYTES;
             let batch = request.frame.get_mut(end - request.batch_bytes..end).unwrap_or_default();
-            set_sequence(batch, producer_id, request.sequence);
+            set_producer(batch, producer_id, 0, request.sequence);
             request.sequence += request.records;
         }
         (self.sent, self.in_flight) = (self.sent + 1, self.in_flight + 1);
-        Ok(self.connection.send(&request.frame)?)
+        Ok(self.connection.send_encoded(&request.frame)?)
     }
 
     /// Reads responses until at most `in_flight` requests are outstanding.
     pub(in crate::bench) fn drain_to(&mut self, in_flight: usize) -> anyhow::Result<()> {
         while self.in_flight > in_flight {
-            self.connection.acknowledged()?;
+            await_acknowledgement(&mut self.connection)?;
             self.in_flight -= 1;
         }
         Ok(())
@@ -100,7 +99,7 @@ impl Producer {
         requests: u32,
         interval: Duration,
     ) -> anyhow::Result<Vec<Duration>> {
-        let mut writer = self.connection.socket.try_clone()?;
+        let mut writer = self.connection.writer()?;
         let prepared = &self.requests;
         let (sent, sent_at) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
@@ -115,7 +114,7 @@ impl Producer {
             });
             let mut latencies = Vec::with_capacity(requests as usize);
             for sent_at in sent_at {
-                self.connection.acknowledged()?;
+                await_acknowledgement(&mut self.connection)?;
                 latencies.push(sent_at.elapsed());
             }
             sending.join().ok().context("a sender panicked")??;
@@ -132,11 +131,19 @@ fn prepare(topic: &str, partition: i32, shape: Shape) -> anyhow::Result<Prepared
     let request =
         ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![topic]);
     Ok(Prepared {
-        frame: frame(&request, PRODUCE_VERSION)?,
+        frame: typed::encode(&request, PRODUCE_VERSION)?,
         batch_bytes,
         records: shape.records.try_into()?,
         sequence: 0,
     })
+}
+
+fn await_acknowledgement(connection: &mut Connection) -> anyhow::Result<()> {
+    let response = connection.receive::<ProduceRequest>(PRODUCE_VERSION)?;
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let code = partitions.next().context("a response without a partition")?.error_code;
+    ensure!(code == 0, "a batch was refused with code {code}");
+    Ok(())
 }
 
 fn producer_id(connection: &mut Connection) -> anyhow::Result<i64> {

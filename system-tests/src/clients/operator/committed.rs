@@ -33,8 +33,7 @@ impl Connection {
         partition: i32,
         offset: i64,
     ) -> Result<FetchResponse, CallError> {
-        self.send(&fetch_request(topic, partition, offset, FETCH_BYTES), FETCH_VERSION)?;
-        self.receive::<FetchRequest>(FETCH_VERSION)
+        self.call(&fetch_request(topic, partition, offset, FETCH_BYTES), FETCH_VERSION)
     }
 }
 

@@ -6,7 +6,6 @@
 
 mod brokers;
 mod committed;
-mod connection;
 mod groups;
 mod journal;
 mod leaders;
@@ -21,16 +20,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kafka_protocol::error::ResponseError;
+use kafka_protocol::protocol::Request;
 
 pub(crate) use committed::Committed;
-pub use connection::CallError;
-use connection::DecodableRequest;
-pub(crate) use connection::{CLIENT_ID, Connection, encode};
 pub(crate) use journal::{Change, Effect, Entry, Journal};
 pub use leaders::QuorumView;
 pub use log_dirs::LogDir;
 pub(crate) use replicas::{PartitionOffsets, ReplicaContents, ReplicaReader, StoredRecord};
 pub use topics::{NewTopic, PartitionView};
+
+pub use crate::protocol::CallError;
+pub(crate) use crate::protocol::{CLIENT_ID, Connection};
 
 /// The timeout of one admin request. Callers wait separately for the change to take effect.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -99,12 +99,12 @@ impl Operator {
     }
 
     /// Tries each broker in turn, starting with the last one that responded.
-    fn call_any<R: DecodableRequest>(&self, request: &R, version: i16) -> Result<R::Response, OperatorError> {
+    fn call_any<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, OperatorError> {
         self.call_with_failover(request, version).map(|(response, _)| response)
     }
 
     /// Like [`call_any`](Self::call_any), but also returns whether an earlier attempt may have taken effect.
-    fn call_with_failover<R: DecodableRequest>(
+    fn call_with_failover<R: Request>(
         &self,
         request: &R,
         version: i16,
@@ -130,13 +130,13 @@ impl Operator {
     }
 
     /// Sends a request to one broker.
-    fn call_node<R: DecodableRequest>(
+    fn call_node<R: Request>(
         &self,
         node: i32,
         request: &R,
         version: i16,
     ) -> Result<R::Response, OperatorError> {
-        Ok(connection::call(self.address(node)?, request, version, REQUEST_TIMEOUT)?)
+        Ok(Connection::open(self.address(node)?, REQUEST_TIMEOUT)?.call(request, version)?)
     }
 
     fn address(&self, node: i32) -> Result<SocketAddr, OperatorError> {

@@ -194,8 +194,7 @@ impl ReplicaReader {
             .with_replica_id(client)
             .with_isolation_level(isolation_level)
             .with_topics(vec![wanted]);
-        self.connection.send(&request, LIST_OFFSETS_VERSION)?;
-        let response = self.connection.receive::<ListOffsetsRequest>(LIST_OFFSETS_VERSION)?;
+        let response = self.connection.call(&request, LIST_OFFSETS_VERSION)?;
 
         let mut offsets = BTreeMap::new();
         for found in response.topics.into_iter().flat_map(|topic| topic.partitions) {

@@ -7,11 +7,11 @@ use anyhow::{Context as _, ensure};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
-use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
-use tokio::runtime::Runtime;
+use kafka_protocol::protocol::{Request, StrBytes};
 
-use super::forwarder::{Connector, call};
-use super::{APPLICATION, NODE, OPERATOR, UNPRIVILEGED};
+use super::{APPLICATION, NODE, OPERATOR, Security, UNPRIVILEGED, password_of};
+use crate::protocol::security::plain_login;
+use crate::protocol::{Connection, Endpoint};
 use crate::wait::{self, Probe, TIMEOUT};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -43,12 +43,11 @@ const GRANTS: &[(&str, i8, &[i8])] = &[
 ];
 
 /// Creates the ACLs, waits until every broker has them, and checks that each broker denies a user who has no ACLs.
-pub(super) fn create(runtime: &Runtime, connector: &Connector, brokers: &[SocketAddr]) -> anyhow::Result<()> {
-    let client = Client { runtime, connector };
+pub(super) fn create(security: &Security, brokers: &[SocketAddr]) -> anyhow::Result<()> {
     let first = *brokers.first().context("there is no broker")?;
     let request = CreateAclsRequest::default().with_creations(creations());
     wait::until(TIMEOUT, || {
-        let results = client.request_as(first, NODE, &request)?.results;
+        let results = request_as(security, first, NODE, &request)?.results;
         Ok(Probe::holds(results.iter().all(|result| result.error_code == 0), || format!("{results:?}")))
     })?;
     let describe = DescribeAclsRequest::default()
@@ -61,11 +60,11 @@ pub(super) fn create(runtime: &Runtime, connector: &Connector, brokers: &[Socket
         .with_permission_type(ANY);
     for broker in brokers {
         wait::until(TIMEOUT, || {
-            let resources = client.request_as(*broker, NODE, &describe)?.resources;
+            let resources = request_as(security, *broker, NODE, &describe)?.resources;
             let count: usize = resources.iter().map(|resource| resource.acls.len()).sum();
             Ok(Probe::holds(count == request.creations.len(), || format!("{broker} has {count} ACLs")))
         })?;
-        let code = client.request_as(*broker, UNPRIVILEGED, &describe)?.error_code;
+        let code = request_as(security, *broker, UNPRIVILEGED, &describe)?.error_code;
         ensure!(
             code == ResponseError::ClusterAuthorizationFailed.code(),
             "{broker} serves a user without ACLs"
@@ -94,20 +93,18 @@ fn creations() -> Vec<AclCreation> {
     grants.collect()
 }
 
-struct Client<'a> {
-    runtime: &'a Runtime,
-    connector: &'a Connector,
-}
-
-impl Client<'_> {
-    /// Sends version 3 of an ACL request as `user`.
-    fn request_as<R: Request<Response: Decodable + HeaderVersion>>(
-        &self,
-        broker: SocketAddr,
-        user: &str,
-        request: &R,
-    ) -> anyhow::Result<R::Response> {
-        let exchange = async { call(&mut self.connector.log_in(broker, user).await?, request, 3).await };
-        self.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, exchange).await })?
+/// Sends version 3 of an ACL request as `user`.
+fn request_as<R: Request>(
+    security: &Security,
+    broker: SocketAddr,
+    user: &str,
+    request: &R,
+) -> anyhow::Result<R::Response> {
+    let endpoint = Endpoint { tls: Some(security.tls.clone()), ..broker.into() };
+    let mut connection = Connection::open(endpoint, REQUEST_TIMEOUT)?;
+    for (step, check) in plain_login(user, &password_of(user, &security.secret))? {
+        connection.send_encoded(&step)?;
+        check(connection.receive_frame()?).with_context(|| format!("logging in to {broker} as {user}"))?;
     }
+    Ok(connection.call(request, 3)?)
 }

@@ -1,21 +1,20 @@
 //! A cluster with SASL_SSL on every listener, and ACLs.
 
 mod acls;
-mod forwarder;
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use rand::distr::{Alphanumeric, SampleString as _};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
+use rustls::ClientConfig;
 
+use super::Node;
 use super::properties::{Properties, add_internal_listener, move_behind_proxy, to_text};
-use super::{Node, proxy_runtime};
-use forwarder::Connector;
+use crate::protocol::{CLIENT_ID, security};
+use crate::proxy::Proxy;
+use crate::proxy::tls::Tls;
 
 /// The super user that nodes use to authenticate to each other.
 const NODE: &str = "node";
@@ -30,8 +29,10 @@ const LOGIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginMod
 
 /// A cluster's credentials and plaintext-to-TLS proxies. The proxies stop when this is dropped.
 pub(super) struct Security {
-    connector: Arc<Connector>,
-    runtime: Runtime,
+    tls: Arc<ClientConfig>,
+    /// The text from which the passwords are derived.
+    secret: String,
+    proxy: Proxy,
 }
 
 impl fmt::Debug for Security {
@@ -47,9 +48,9 @@ impl Security {
         let mut params = named("system-tests CA", Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
-        let password = Alphanumeric.sample_string(&mut rand::rng(), 24);
-        let connector = Arc::new(Connector::new(authority.der().clone(), password.clone())?);
-        let runtime = proxy_runtime()?;
+        let secret = Alphanumeric.sample_string(&mut rand::rng(), 24);
+        let security =
+            Self { tls: security::trusting(authority.der().clone())?, secret, proxy: Proxy::new()? };
         for node in nodes {
             let key = KeyPair::generate()?;
             let address = node.address;
@@ -59,25 +60,33 @@ impl Security {
             let key_store = node.host.write("key-store.pem", &key_store)?.display().to_string();
             let trust_store = node.host.write("trust-store.pem", &authority.pem())?.display().to_string();
             add_internal_listener(&mut node.settings, address.ip());
-            secure_listeners(&mut node.settings, &key_store, &trust_store, &password);
+            secure_listeners(&mut node.settings, &key_store, &trust_store, &security.secret);
             if let Some(back) = move_behind_proxy(&mut node.settings, address) {
-                let front = SocketAddr::new(address.ip(), forwarder_port);
-                let listener = runtime.block_on(TcpListener::bind(front));
-                let listener = listener.with_context(|| format!("listening at {front}"))?;
-                runtime.spawn(forwarder::serve(listener, back, Arc::clone(&connector)));
-                let client = to_text(&operator_properties(&trust_store, &password));
+                security.forward(SocketAddr::new(address.ip(), forwarder_port), back)?;
+                let client = to_text(&operator_properties(&trust_store, &security.secret));
                 node.command_config = Some((back, node.host.write("operator.properties", &client)?));
             }
             node.write_properties()?;
         }
-        Ok(Self { connector, runtime })
+        Ok(security)
+    }
+
+    /// Carries plaintext connections from `front` to `back`: the runner's own as the operator's, and all others as
+    /// the application's.
+    fn forward(&self, front: SocketAddr, back: SocketAddr) -> anyhow::Result<()> {
+        let secret = self.secret.clone();
+        let credentials = move |client_id: &str| {
+            let user = if client_id == CLIENT_ID { OPERATOR } else { APPLICATION };
+            (user, password_of(user, &secret))
+        };
+        self.proxy.listen(front, back, Tls { connector: Arc::clone(&self.tls).into(), credentials }).map(drop)
     }
 
     /// Grants the operator and the applications their rights, and waits until every broker enforces them.
     pub(super) fn create_acls(&self, brokers: &[Node]) -> anyhow::Result<()> {
         let addresses: Vec<SocketAddr> =
             brokers.iter().filter_map(|node| Some(node.command_config.as_ref()?.0)).collect();
-        acls::create(&self.runtime, &self.connector, &addresses)
+        acls::create(self, &addresses)
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod apache_kafka;
 mod plimsoll;
+pub mod sabotage;
 
 use std::fmt;
 use std::io;
@@ -12,10 +13,10 @@ use std::sync::Arc;
 
 use crate::cluster::Layout;
 use crate::cluster::backend::{Backend, Loopback, Namespaces};
-use crate::proxy::sabotage::{Sabotage, Sabotaged};
 pub use apache_kafka::ApacheKafka;
 pub(crate) use plimsoll::Build;
 pub use plimsoll::Plimsoll;
+use sabotage::{Sabotage, Sabotaged};
 
 pub use crate::deprecated::target::*;
 

@@ -4,13 +4,12 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use super::connection::{Connection, RESPONSE_TIMEOUT, Received};
-use super::{Variables, errors};
+use super::{RESPONSE_TIMEOUT, Variables, errors};
 use crate::conformance::cluster::LEADER;
-use crate::protocol;
+use crate::protocol::Connection;
 use crate::protocol::notation::{self, select};
 use crate::wait;
 
@@ -30,7 +29,12 @@ impl Client {
     /// because it needs that topic.
     pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let marker_topic = format!("{}marker", Variables::new().prefix);
-        Ok(Self { address, connection: Connection::open(address)?, marker_topic, marker: 1 })
+        Ok(Self {
+            address,
+            connection: Connection::open(address, RESPONSE_TIMEOUT)?,
+            marker_topic,
+            marker: 1,
+        })
     }
 
     pub(crate) fn open(address: SocketAddr) -> anyhow::Result<Self> {
@@ -49,7 +53,7 @@ impl Client {
 
     /// Connects to a broker that has restarted, and waits until it serves its partitions.
     pub(crate) fn reconnect(&mut self) -> anyhow::Result<()> {
-        self.connection = Connection::open(self.address)?;
+        self.connection = Connection::open(self.address, RESPONSE_TIMEOUT)?;
         self.await_metadata()?;
 
         let names = self.topic_names()?;
@@ -57,15 +61,8 @@ impl Client {
     }
 
     pub(crate) fn call(&mut self, name: &str, version: i16, fields: &Value) -> anyhow::Result<Value> {
-        let api = protocol::api(name).with_context(|| format!("there is no API {name}"))?;
-        self.connection.send(&protocol::encode_request(api, version, fields)?);
-        match self.connection.receive(RESPONSE_TIMEOUT) {
-            Received::Frame(frame) => protocol::decode_response(api, version, &frame),
-            Received::Nothing => bail!("the broker did not respond to {name} {}", notation::print(fields)),
-            Received::Closed => {
-                bail!("the broker closed the connection on {name} {}", notation::print(fields))
-            }
-        }
+        let response = self.connection.call_json(name, version, fields);
+        response.with_context(|| format!("calling {name} {}", notation::print(fields)))
     }
 
     pub(crate) fn call_until(

@@ -1,7 +1,6 @@
 //! Runs the steps of one conformance test against one broker.
 
 mod client;
-mod connection;
 mod effects;
 mod normalize;
 mod variables;
@@ -17,16 +16,19 @@ use serde_json::{Value, json};
 use super::broker::Broker;
 use super::cluster::TestCluster;
 use super::script::{Action, Listener, Operation, Request, Step};
-use crate::protocol;
 use crate::protocol::notation::select;
+use crate::protocol::{self, Connection, Endpoint};
 use crate::wait;
 pub(super) use client::Client;
-use connection::{Connection, RESPONSE_TIMEOUT, Received};
 use normalize::Normalizer;
 pub(super) use variables::{PREDEFINED, Variables};
 
+/// The timeout for a response that the broker does not delay on purpose. It allows for a busy machine.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The outcome recorded for a request that the broker has not responded to yet.
 const PENDING: &str = "pending";
+/// The outcome recorded for a request whose connection the broker closed.
+const CLOSED: &str = "closed";
 /// The JSON key under which the last response is recorded when a request's `until` condition times out.
 pub(super) const UNMET: &str = "Unmet";
 /// How long to wait for the response to an asynchronous request before recording the request as pending. A longer
@@ -202,27 +204,31 @@ impl<'a> Session<'a> {
         if request.connection.as_ref().is_some_and(|name| self.outstanding.remove(name).is_some()) {
             self.connections.remove(&connection_name(request));
         }
-        match self.connections.entry(connection_name(request)) {
+        let connection = match self.connections.entry(connection_name(request)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
-                entry.insert(Connection::open_from(request.source, self.broker.address(request.listener))?)
+                let endpoint =
+                    Endpoint { source: request.source, ..self.broker.address(request.listener).into() };
+                entry.insert(Connection::open(endpoint, RESPONSE_TIMEOUT)?)
             }
-        }
-        .send(&frame);
+        };
+        // Ignore a write error, because `receive` reports a closed connection.
+        let _ = connection.send_frame(&frame);
         Ok(fields)
     }
 
     fn receive(&mut self, request: &Request, timeout: Duration) -> Value {
         let name = connection_name(request);
-        let failure = match self.connections.get_mut(&name).map(|connection| connection.receive(timeout)) {
-            Some(Received::Nothing) => return PENDING.into(),
-            Some(Received::Closed) | None => "closed".to_owned(),
-            Some(Received::Frame(frame)) => {
-                match protocol::decode_response(request.api, request.version, &frame) {
-                    Ok(response) => return response,
-                    Err(error) => format!("undecodable: {error:#}"),
-                }
-            }
+        let Some(connection) = self.connections.get_mut(&name) else { return CLOSED.into() };
+        if connection.is_silent_for(timeout) {
+            return PENDING.into();
+        }
+        let failure = match connection.receive_frame() {
+            Err(_) => CLOSED.to_owned(),
+            Ok(frame) => match protocol::decode_response(request.api, request.version, &frame) {
+                Ok(response) => return response,
+                Err(error) => format!("undecodable: {error:#}"),
+            },
         };
         self.connections.remove(&name);
         failure.into()

@@ -2,8 +2,8 @@
 //! individual requests.
 
 mod fault;
+mod layer;
 mod message;
-mod proxy;
 mod refusal;
 mod request;
 mod rules;
@@ -11,7 +11,7 @@ mod rules;
 mod tests;
 
 pub(crate) use fault::{ClientFault, Effect, ErrorCode};
-pub(crate) use proxy::serve;
+pub(crate) use layer::ClientFaults;
 pub(crate) use refusal::refusable_apis;
 pub(crate) use request::{api_name, names_topics};
 pub(crate) use rules::Rules;

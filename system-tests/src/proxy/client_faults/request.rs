@@ -9,6 +9,7 @@ use super::fault::is_spelling_of;
 use super::message::{self, Value};
 use super::refusal::refusable_apis;
 use crate::protocol::schema::{self, Api, Field};
+use crate::proxy::header::Header;
 
 /// The fields that identify a topic in a list of topics.
 const TOPIC_FIELDS: [&str; 4] = ["Name", "Topic", "TopicName", "TopicId"];
@@ -48,20 +49,13 @@ impl<'a> Request<'a> {
     /// Parses a request frame. Returns `None` for a malformed or unknown request, which the broker is left to
     /// reject.
     pub(super) fn parse(frame: &'a [u8]) -> Option<Self> {
-        let (key, rest) = frame.split_first_chunk()?;
-        let (version, rest) = rest.split_first_chunk()?;
-        let (correlation_id, rest) = rest.split_first_chunk()?;
-        let (length, rest) = rest.split_first_chunk()?;
-        let (client_id, rest) =
-            rest.split_at_checked(usize::try_from(i16::from_be_bytes(*length)).unwrap_or(0))?;
-
-        let api = *APIS.get(&i16::from_be_bytes(*key))?;
-        let version = i16::from_be_bytes(*version);
+        let Header { key, version, correlation_id, client_id, rest } = Header::parse(frame)?;
+        let api = *APIS.get(&key)?;
         Some(Self {
             api,
             version,
-            correlation_id: *correlation_id,
-            client_id: str::from_utf8(client_id).unwrap_or_default(),
+            correlation_id,
+            client_id,
             body: message::decode(api.request, version, rest)?,
         })
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use super::fault::{ClientFault, Effect};
 use super::refusal;
 use super::request::{Request, topic_ids};
-use crate::clients::operator::CLIENT_ID;
+use crate::protocol::CLIENT_ID;
+use crate::proxy::frames::Handling;
 
 /// The maximum number of topics tracked for one fetch session.
 const SESSION_TOPICS_MAX: usize = 10_000;
@@ -34,7 +35,7 @@ struct Rule {
 /// proxy holds the guard until the broker responds, so that the request is not counted before the broker has handled
 /// it.
 #[derive(Debug)]
-pub(super) struct Hit(Arc<AtomicU64>);
+struct Hit(Arc<AtomicU64>);
 
 impl Drop for Hit {
     fn drop(&mut self) {
@@ -48,16 +49,6 @@ pub(super) struct Decision {
     pub(super) latency: Duration,
     /// Whether this request ended a fault by reaching the fault's limit of `count` affected requests.
     pub(super) ends_fault: bool,
-}
-
-#[derive(Debug, Default)]
-pub(super) enum Handling {
-    #[default]
-    Forward,
-    Reset,
-    LoseResponse(Hit),
-    /// Respond with this frame without forwarding the request to the broker.
-    Respond(Vec<u8>),
 }
 
 /// The state of one client connection.
@@ -166,7 +157,9 @@ impl Rule {
         match self.fault.effect {
             Effect::Delay(latency) => decision.latency += latency,
             Effect::Reset => decision.handling = Handling::Reset,
-            Effect::LoseResponse => decision.handling = Handling::LoseResponse(Hit(Arc::clone(&self.hits))),
+            Effect::LoseResponse => {
+                decision.handling = Handling::LoseResponse(Box::new(Hit(Arc::clone(&self.hits))))
+            }
             // Close the connection, as a broker does when a request with `acks=0` fails.
             Effect::Fail(_) if !request.has_response() => decision.handling = Handling::Reset,
             // Fetch errors are per partition, but an incremental fetch omits partitions. End the fetch session,

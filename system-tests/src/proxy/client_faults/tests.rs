@@ -12,12 +12,13 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use uuid::Uuid;
 
-use super::proxy::{read_frame, write_frame};
 use super::request::Request;
-use super::rules::{Connection, Decision, Handling, matches_pattern};
+use super::rules::{Connection, Decision, matches_pattern};
 use super::*;
 use crate::protocol::schema::{self, Field, Kind};
 use crate::protocol::{api, decode_response, encode_request};
+use crate::proxy::frames::{Handling, read_frame, write_frame};
+use crate::proxy::serve;
 
 const ORDERS_ID: [u8; 16] = [7; 16];
 const FAIL: Effect = Effect::Fail(ErrorCode(56));
@@ -112,7 +113,7 @@ fn every_filter_must_match() {
 
 #[test]
 fn the_runners_own_requests_are_exempt() {
-    let frame = crate::clients::operator::encode(&MetadataRequest::default(), 12).unwrap();
+    let frame = crate::protocol::typed::encode(&MetadataRequest::default(), 12).unwrap();
     assert!(!is_reset(&mut rules([ClientFault::new(Effect::Reset)]), &frame[4..]));
 }
 
@@ -190,7 +191,8 @@ async fn connect(effect: Effect) -> (TcpStream, TcpStream, Arc<Mutex<Rules>>) {
     let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let back = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(front.local_addr().unwrap()).await.unwrap();
-    tokio::spawn(serve(front, 1, back.local_addr().unwrap(), Arc::clone(&rules), |_| {}));
+    let layer = ClientFaults { node: 1, rules: Arc::clone(&rules), on_end: Box::new(|_| {}) };
+    tokio::spawn(serve(front, back.local_addr().unwrap(), layer));
     (client, back.accept().await.unwrap().0, rules)
 }
 
@@ -235,6 +237,20 @@ async fn a_reset_keeps_the_request_from_the_broker() {
 
     assert_eq!(read_frame(&mut client).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     assert_eq!(read_frame(&mut broker).await.unwrap_err().kind(), ErrorKind::UnexpectedEof);
+}
+
+#[tokio::test]
+async fn a_client_that_stops_sending_still_gets_its_responses() {
+    let (mut client, mut broker, _) = connect(FAIL).await;
+    write_frame(&mut client, &produce("other", 1)).await.unwrap();
+    tokio::io::AsyncWriteExt::shutdown(&mut client).await.unwrap();
+    read_frame(&mut broker).await.unwrap();
+    assert_eq!(read_frame(&mut broker).await.unwrap_err().kind(), ErrorKind::UnexpectedEof);
+
+    write_frame(&mut broker, b"done").await.unwrap();
+
+    assert_eq!(read_frame(&mut client).await.unwrap(), b"done");
+    assert_eq!(read_frame(&mut client).await.unwrap_err().kind(), ErrorKind::UnexpectedEof);
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ const INTERVAL: Duration = Duration::from_millis(5);
 /// Makes it look as if the broker never released its ballast, the file of size `bytes` that reserves space in each of
 /// `directories`. A thread copies the ballast into a subdirectory in advance, and moves the copy up into the log
 /// directory as soon as the broker releases the original.
-pub(super) fn keep(directories: Vec<PathBuf>, bytes: u64) {
+pub(crate) fn keep(directories: Vec<PathBuf>, bytes: u64) {
     for directory in directories {
         std::thread::spawn(move || {
             let hidden = directory.join("kept-ballast");

@@ -1,14 +1,8 @@
 //! The broker bugs that the test runner can simulate to verify its own checks.
 
-use std::io;
-use std::sync::Arc;
-
 use clap::ValueEnum;
 
-use super::{Buggy, Sabotage};
-use crate::cluster::target::ClusterSpec;
-
-/// A simulated broker bug, used to prove that the test runner's checks can fail. A superset of [`Sabotage`].
+/// A simulated broker bug, used to prove that the test runner's checks can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum Bug {
@@ -44,28 +38,4 @@ pub enum Bug {
     RefusesWrites,
     /// It never reports a follower as in sync.
     NeverRejoins,
-}
-
-impl From<Sabotage> for Bug {
-    fn from(sabotage: Sabotage) -> Self {
-        match sabotage {
-            Sabotage::Loses => Self::Loses,
-            Sabotage::Reorders => Self::Reorders,
-            Sabotage::Repeats => Self::Repeats,
-            Sabotage::KeepsBallast => Self::KeepsBallast,
-            Sabotage::Halts => Self::Halts,
-            Sabotage::NeverReturns => Self::NeverReturns,
-        }
-    }
-}
-
-impl ClusterSpec {
-    /// Puts each broker behind a proxy that simulates `bug`, if one is given. Unlike [`Self::sabotaged`], this
-    /// accepts every [`Bug`].
-    pub(crate) fn with_bug(mut self, bug: Option<Bug>) -> io::Result<Self> {
-        if let Some(bug) = bug {
-            self.brokers = Arc::new(Buggy::new(self.brokers, bug, std::env::current_exe()?));
-        }
-        Ok(self)
-    }
 }

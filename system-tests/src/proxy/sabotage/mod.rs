@@ -1,160 +1,73 @@
-//! Simulates broker bugs, to prove that the test runner's checks detect them.
-//!
-//! The bugs are not built into the broker. Instead, a proxy listens on the broker's port and alters requests and
-//! responses.
+//! A layer that simulates broker bugs by altering requests and responses, so that no bug is built into the broker.
 
-mod ballast;
+pub(crate) mod ballast;
 mod bug;
-mod connection;
 mod fetch;
-mod frames;
 mod produce;
 mod state;
 
-use std::net::{SocketAddr, TcpListener};
-use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::sync::Arc;
+use bytes::Bytes;
+use kafka_protocol::messages::ApiKey;
+use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
+use tokio::net::TcpStream;
 
-use anyhow::Context as _;
-use clap::ValueEnum;
-use rustix::process::{Signal, set_parent_process_death_signal};
-
-use crate::cluster::Layout;
-use crate::cluster::target::Target;
+use super::Layer;
+use super::frames::{self, Alteration, Exchange, Handling};
+use super::header::Header;
+use crate::protocol::typed::{decode_response, encode_response};
 pub use bug::Bug;
+use produce::{FullPartitions, ProduceFilter};
 
-/// The port on which the real broker listens, behind the proxy.
-const HIDDEN_PORT: u16 = 19_092;
-
-/// A simulated broker bug, used to prove that the test runner's checks can fail. A subset of [`Bug`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Sabotage {
-    /// It acknowledges some records and drops them.
-    Loses,
-    /// It appends some records out of order.
-    Reorders,
-    /// It writes some records twice.
-    Repeats,
-    /// It does not give up its ballast.
-    KeepsBallast,
-    /// It ends when a directory is full.
-    Halts,
-    /// A partition that was on a full directory stays without a leader.
-    NeverReturns,
-}
-
-/// A broker behind a proxy that simulates a bug.
-#[derive(Debug)]
-pub struct Sabotaged {
-    /// The broker.
-    pub target: Arc<dyn Target>,
-    /// The bug to simulate.
-    pub sabotage: Sabotage,
-    /// The `system-tests` executable, which runs the proxy.
-    pub program: PathBuf,
-}
-
-impl Sabotaged {
-    fn buggy(&self) -> Buggy {
-        Buggy::new(Arc::clone(&self.target), self.sabotage.into(), self.program.clone())
-    }
-}
-
-impl Target for Sabotaged {
-    fn name(&self) -> &'static str {
-        self.buggy().name()
-    }
-
-    fn format(&self, properties: &Path, cluster_id: &str) -> Command {
-        self.buggy().format(properties, cluster_id)
-    }
-
-    fn server(&self, properties: &Path) -> Command {
-        self.buggy().server(properties)
-    }
-
-    fn properties(&self, layout: &Layout, metrics: SocketAddr) -> Vec<(String, String)> {
-        self.buggy().properties(layout, metrics)
-    }
-}
-
-/// A broker behind a proxy that simulates a bug. Unlike [`Sabotaged`], this supports every [`Bug`].
-#[derive(Debug)]
-pub struct Buggy {
-    target: Arc<dyn Target>,
+/// The layer in front of the client listener of a broker that is to have a bug.
+pub(crate) struct Saboteur {
     bug: Bug,
-    program: PathBuf,
+    is_test_value: fn(&[u8]) -> bool,
+    full: FullPartitions,
 }
 
-impl Buggy {
-    /// Runs the broker `target` behind a proxy. `program` is the `system-tests` executable.
-    #[must_use]
-    pub fn new(target: Arc<dyn Target>, bug: Bug, program: PathBuf) -> Self {
-        Self { target, bug, program }
-    }
-}
-
-impl Target for Buggy {
-    fn name(&self) -> &'static str {
-        "sabotaged"
-    }
-
-    fn format(&self, properties: &Path, cluster_id: &str) -> Command {
-        self.target.format(properties, cluster_id)
-    }
-
-    fn server(&self, properties: &Path) -> Command {
-        let server = self.target.server(properties);
-        let mut command = Command::new(&self.program);
-        let bug = self.bug.to_possible_value().map(|value| value.get_name().to_owned());
-        command.arg("sabotage").arg(bug.unwrap_or_default()).arg(properties);
-        command.arg("--").arg(server.get_program()).args(server.get_args());
-        command
-    }
-
-    fn properties(&self, layout: &Layout, metrics: SocketAddr) -> Vec<(String, String)> {
-        self.target.properties(layout, metrics)
+impl Layer for Saboteur {
+    async fn relay(&self, client: TcpStream, node: TcpStream) -> anyhow::Result<()> {
+        let mut produce = ProduceFilter::new(self.bug, self.full.clone());
+        frames::relay(client, node, |frame| self.plan(&mut produce, frame)).await
     }
 }
 
-/// Runs a broker behind a proxy that simulates a bug, and returns whether the broker exited successfully. This is the
-/// entry point of the process that [`Sabotaged`] launches.
-///
-/// # Errors
-/// When the broker cannot be run, or its port is taken.
-pub fn run(sabotage: Sabotage, properties: &Path, command: &[String]) -> anyhow::Result<bool> {
-    run_with_bug(sabotage.into(), properties, command)
-}
-
-/// Runs a broker behind a proxy that simulates `bug`. Unlike [`run`], this accepts every [`Bug`].
-pub(crate) fn run_with_bug(bug: Bug, properties: &Path, command: &[String]) -> anyhow::Result<bool> {
-    let text =
-        std::fs::read_to_string(properties).with_context(|| format!("reading {}", properties.display()))?;
-    let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-    let listeners = value("listeners").context("no listeners")?;
-    let address = listeners.split(',').find_map(|listener| listener.strip_prefix("PLAINTEXT://"));
-    let address: SocketAddr = address.context("no listener for clients")?.parse()?;
-    let hidden = SocketAddr::new(address.ip(), HIDDEN_PORT);
-
-    let listener = TcpListener::bind(address).with_context(|| format!("listening at {address}"))?;
-    let listeners = listeners.replacen(&address.to_string(), &hidden.to_string(), 1);
-    let mut broker = start(command, &listeners)?;
-    if bug == Bug::KeepsBallast {
-        let bytes = value("log.dir.ballast.bytes").context("no ballast")?.parse()?;
-        ballast::keep(value("log.dirs").unwrap_or_default().split(',').map(PathBuf::from).collect(), bytes);
+impl Saboteur {
+    /// `is_test_value` tells the values of a workload's records from others, such as those of internal topics.
+    pub(crate) fn new(bug: Bug, is_test_value: fn(&[u8]) -> bool) -> Self {
+        Self { bug, is_test_value, full: FullPartitions::default() }
     }
-    std::thread::spawn(move || connection::serve(&listener, hidden, bug));
-    Ok(broker.wait().context("waiting for the broker")?.success())
+
+    fn plan(&self, produce: &mut ProduceFilter, frame: Vec<u8>) -> Vec<Exchange> {
+        let Some(Header { key, version, .. }) = Header::parse(&frame) else {
+            return vec![Handling::Forward.of(frame)];
+        };
+        let handling = match (ApiKey::try_from(key), self.bug) {
+            (Ok(ApiKey::Produce), _) => return produce.pass(frame, version),
+            (Ok(ApiKey::OffsetCommit), Bug::RewindsOffsets) => {
+                return vec![Handling::Forward.of(state::rewound(&frame, version).unwrap_or(frame))];
+            }
+            (Ok(ApiKey::Metadata), Bug::NeverRejoins) => Some(state::without_followers(version)),
+            (Ok(ApiKey::Metadata), Bug::NeverReturns) => {
+                Some(produce::without_leaders(version, self.full.clone()))
+            }
+            (Ok(ApiKey::Fetch), _) => fetch::fetch(self, &frame, version),
+            (Ok(ApiKey::ShareFetch), Bug::Withholds) => Some(fetch::share_fetch(version)),
+            (Ok(ApiKey::ListOffsets), Bug::HoldsStableOffset) => state::held_back(&frame, version),
+            _ => None,
+        };
+        vec![handling.unwrap_or(Handling::Forward).of(frame)]
+    }
 }
 
-fn start(command: &[String], listeners: &str) -> anyhow::Result<Child> {
-    let (program, arguments) = command.split_first().context("no broker is named")?;
-    let mut broker = Command::new(program);
-    broker.args(arguments).arg("--override").arg(format!("listeners={listeners}"));
-    let exit_with_parent = || Ok(set_parent_process_death_signal(Some(Signal::KILL))?);
-    // SAFETY: between fork and exec only a system call is made, nothing is allocated or locked.
-    unsafe { broker.pre_exec(exit_with_parent) };
-    broker.spawn().with_context(|| format!("running {program}"))
+/// Rewrites a response before it reaches the client.
+fn altered<R: Decodable + Encodable + HeaderVersion>(
+    version: i16,
+    alter: impl FnOnce(&mut R) + Send + 'static,
+) -> Handling {
+    Handling::Alter(Alteration(Box::new(move |frame| {
+        let (header, mut response) = decode_response(Bytes::copy_from_slice(frame), version).ok()?;
+        alter(&mut response);
+        encode_response(header.correlation_id, &response, version).ok()
+    })))
 }

@@ -4,8 +4,7 @@
 //! directly. It uses librdkafka only to fetch the partitions of its active tasks.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
@@ -15,11 +14,10 @@ use rdkafka::{Offset, TopicPartitionList};
 use serde_json::{Value, json};
 
 use super::{Commit, Member, POLL, Stamp, leave};
-use crate::protocol::{api, decode_response, encode_request};
+use crate::protocol::Connection;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const RESPONSE_BYTES_MAX: u32 = 1 << 20;
 const SUBTOPOLOGY: &str = "0";
 const JOIN_EPOCH: i64 = 0;
 const LEAVE_EPOCH: i64 = -1;
@@ -32,7 +30,7 @@ pub(super) struct StreamsMember {
     topic: String,
     id: String,
     /// The connection to the coordinator, while the member is in the group.
-    coordinator: Option<TcpStream>,
+    coordinator: Option<Connection>,
     epoch: i64,
     /// The partitions of the member's active tasks.
     tasks: Vec<i32>,
@@ -135,9 +133,9 @@ impl StreamsMember {
     fn committed(&mut self, partition: i32) -> anyhow::Result<Offset> {
         let topics = json!([{"Name": self.topic, "PartitionIndexes": [partition]}]);
         let response = self.call("OffsetFetch", 7, &json!({"GroupId": self.group, "Topics": topics}))?;
+        ensure!(is_accepted(&response), "the committed offset was refused");
         let result = response.pointer("/Topics/0/Partitions/0").filter(|result| is_accepted(result));
-        let offset =
-            result.filter(|_| is_accepted(&response)).and_then(|it| it.get("CommittedOffset")?.as_i64());
+        let offset = result.and_then(|result| result.get("CommittedOffset")?.as_i64());
         let offset = offset.context("the committed offset was refused")?;
         Ok(if offset < 0 { Offset::Beginning } else { Offset::Offset(offset) })
     }
@@ -171,46 +169,26 @@ impl StreamsMember {
     }
 
     fn call(&mut self, name: &str, version: i16, request: &Value) -> anyhow::Result<Value> {
-        let stream = match self.coordinator.take() {
-            Some(stream) => stream,
+        let connection = match self.coordinator.take() {
+            Some(connection) => connection,
             None => self.find_coordinator()?,
         };
-        exchange(self.coordinator.insert(stream), name, version, request)
+        self.coordinator.insert(connection).call_json(name, version, request)
     }
 
     /// Connects to the group coordinator. Each call asks a different broker, since any broker may be down or have
     /// stale metadata.
-    fn find_coordinator(&mut self) -> anyhow::Result<TcpStream> {
+    fn find_coordinator(&mut self) -> anyhow::Result<Connection> {
         self.brokers.rotate_left(1);
-        let mut broker = connect(*self.brokers.first().context("there is no broker")?)?;
-        let found = exchange(&mut broker, "FindCoordinator", 3, &json!({"Key": self.group}))?;
+        let broker = *self.brokers.first().context("there is no broker")?;
+        let mut broker = Connection::open(broker, REQUEST_TIMEOUT)?;
+        let found = broker.call_json("FindCoordinator", 3, &json!({"Key": self.group}))?;
         let host = found.get("Host").and_then(Value::as_str).context("there is no host")?;
         let port = found.get("Port").and_then(Value::as_u64).context("there is no coordinator")?;
-        connect(SocketAddr::new(host.parse()?, port.try_into()?))
+        Ok(Connection::open(SocketAddr::new(host.parse()?, port.try_into()?), REQUEST_TIMEOUT)?)
     }
 }
 
 fn is_accepted(response: &Value) -> bool {
     response.get("ErrorCode").and_then(Value::as_i64) == Some(0)
-}
-
-fn connect(address: SocketAddr) -> anyhow::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT)?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
-    Ok(stream)
-}
-
-fn exchange(stream: &mut TcpStream, name: &str, version: i16, request: &Value) -> anyhow::Result<Value> {
-    let api = api(name).with_context(|| format!("there is no API {name}"))?;
-    let frame = encode_request(api, version, request)?;
-    stream.write_all(&[&u32::try_from(frame.len())?.to_be_bytes(), frame.as_slice()].concat())?;
-
-    let mut length = [0; 4];
-    stream.read_exact(&mut length)?;
-    let length = u32::from_be_bytes(length);
-    ensure!(length <= RESPONSE_BYTES_MAX, "a response of {length} bytes");
-    let mut frame = vec![0; length.try_into()?];
-    stream.read_exact(&mut frame)?;
-    decode_response(api, version, &frame)
 }

@@ -32,7 +32,7 @@ enum Owner {
 
 /// A request to find out which node owns a socket.
 #[derive(Debug)]
-pub(super) struct Lookup {
+pub(crate) struct Lookup {
     local: SocketAddr,
     remote: SocketAddr,
     owner: watch::Sender<Owner>,
@@ -66,7 +66,7 @@ impl Peer {
 }
 
 /// Starts the thread that answers lookups. It ends when the last sender is dropped.
-pub(super) fn start(processes: Processes) -> io::Result<mpsc::Sender<Lookup>> {
+pub(crate) fn start(processes: Processes) -> io::Result<mpsc::Sender<Lookup>> {
     let (sender, mut receiver) = mpsc::channel(QUEUE_LENGTH);
     thread::Builder::new().name("proxy-peers".into()).spawn(move || {
         let mut batch = Vec::new();
