@@ -16,7 +16,7 @@ mod deprecated;
 pub mod engine;
 mod plan;
 mod protocol;
-pub mod proxy;
+mod proxy;
 pub mod report;
 pub mod scenarios;
 pub mod soak;

@@ -14,10 +14,10 @@ use super::progress::Progress;
 use super::{BackendName, Machines, TargetName, files, jobs, verdict};
 use crate::cluster::backend::{Backend, Filesystem, RealFilesystems};
 use crate::cluster::directories::{cache_dir, cargo_target_directory};
+use crate::cluster::target::sabotage::Bug;
 use crate::cluster::target::{ApacheKafka, Build, ClusterSpec, Plimsoll};
 use crate::engine::{Job, Options, Run, Scenario, Suite, TestContext, Tier};
 use crate::plan::Plan;
-use crate::proxy::sabotage::Bug;
 use crate::report::view::View;
 use crate::{scenarios, wait};
 
