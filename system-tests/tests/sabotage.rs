@@ -67,8 +67,8 @@ mod checks {
     use system_tests::clients::operator::NewTopic;
     use system_tests::clients::workload::{GroupType, Load, LoadOptions};
     use system_tests::cluster::Layout;
-    use system_tests::engine::TestContext;
     use system_tests::cluster::target::sabotage::{Bug, Buggy};
+    use system_tests::engine::TestContext;
     use system_tests::wait::TIMEOUT;
 
     use super::*;

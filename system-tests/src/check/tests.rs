@@ -270,3 +270,20 @@ fn groups_must_receive_only_records_that_cannot_be_removed() {
     let rules = Rules { removals: Removals::below([(0, 2)].into()), ..strict() };
     assert_eq!(deliverable(&valid_history(), &rules), [(id(2), (0, 2))]);
 }
+
+#[test]
+fn a_log_start_moves_only_for_a_reason() {
+    let history = History {
+        topic: "t".into(),
+        idempotent: true,
+        sent: Vec::new(),
+        transactions: BTreeMap::new(),
+        read: Vec::new(),
+        starts: [(0, 0), (1, 5)].into(),
+        read_to_end: true,
+        compacted: false,
+    };
+    assert_eq!(moved_starts(&history, &Rules::default()), [Finding::StartMoved { partition: 1, start: 5 }]);
+    let rules = Rules { removals: Removals::below([(1, 5)].into()), ..Rules::default() };
+    assert_eq!(moved_starts(&history, &rules), []);
+}

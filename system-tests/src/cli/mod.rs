@@ -25,9 +25,9 @@ use signal_hook::iterator::Signals;
 
 use crate::cluster::RunFolder;
 use crate::cluster::backend::{self, Backend, Loopback, Namespaces, Ssh};
+use crate::cluster::target::sabotage::{self, Bug};
 use crate::engine::Tier;
 use crate::{report, scenarios, wait};
-use crate::cluster::target::sabotage::{self, Bug};
 
 /// How long after a termination signal the process is forced to exit. A running scenario's watchdog has a shorter
 /// timeout, so it can write the report first.

@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 
 use super::shared::{PADDING, fill_every_node, replicated_leader, start, start_after};
+use crate::cluster::Cluster;
 use crate::engine::{Run, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 
@@ -40,7 +41,18 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         start_after(session, "power-loss", source)?;
         start_after(session, "kill", NEW)?;
 
-        session.step("wait = 'partitions', topic = 'orders', leader = 4, replicas = [2, 3, 4]")?;
+        session.step("wait = 'partitions', topic = 'orders', replicas = [2, 3, 4]")?;
+        session.until("the new node leads in place of the full ones", |cluster| {
+            // The power loss frees the source's disk if its segments were not synced yet, and then it may lead.
+            let has_space = Cluster::states_at(cluster.find(source)?.address.ip())
+                .iter()
+                .any(|(_, state)| state == "online");
+            let may_lead = |id| id == NEW || (id == source && has_space);
+            let partitions = cluster.operator().partitions("orders")?.context("there is no such topic")?;
+            let is_led =
+                partitions.iter().all(|it| it.in_sync.contains(&NEW) && it.leader.is_some_and(may_lead));
+            Ok(Probe::holds(is_led, || format!("{partitions:?}")))
+        })?;
         session.until("the only replica of a partition has moved too", |cluster| {
             let partitions = cluster.operator().partitions(PADDING)?.context("there is no such topic")?;
             Ok(Probe::holds(partitions.iter().all(|it| !it.replicas.contains(&1)), || {

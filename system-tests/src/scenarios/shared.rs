@@ -55,7 +55,7 @@ pub(super) fn are_saturated(session: &mut Session<'_>, wanted: usize) -> anyhow:
 /// Applies `action`, such as `kill`, to the nodes that `node` selects, and waits until they have started again.
 pub(super) fn start_after(session: &mut Session<'_>, action: &str, node: impl Display) -> anyhow::Result<()> {
     session.step(&format!("do = '{action}', node = {node}"))?;
-    start(session, node)
+    start(session, "'same'")
 }
 
 pub(super) fn start(session: &mut Session<'_>, node: impl Display) -> anyhow::Result<()> {

@@ -189,3 +189,33 @@ fn a_steps_json_with_a_missing_node_or_directory_is_refused() -> anyhow::Result<
     }
     Ok(())
 }
+
+#[test]
+fn a_load_that_fills_the_disk_waits_for_the_first_records_of_the_others() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let scenario = "
+        cluster = { nodes = 1, directory_size = '16MiB' }
+        topic = [{ name = 'flood' }, { name = 'ledger' }]
+        producer = [
+          { topic = 'flood', rate = 'unlimited', record_size = '64KiB', check = false },
+          { topic = 'ledger', rate = 10, config.linger.ms = 4000 },
+        ]
+        step = [{ wait = 'full', topic = 'flood' }]";
+    fs::write(directory.path().join("test.toml"), scenario)?;
+    assert_eq!(run(directory.path(), &["run", "test.toml", "--report", "out"])?.0, Some(0));
+    Ok(())
+}
+
+#[test]
+fn a_built_in_scenario_can_be_printed_and_run_as_a_file() -> anyhow::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (code, text) = run(directory.path(), &["print", "lost-metadata"])?;
+    assert_eq!(code, Some(0));
+    fs::write(directory.path().join("copy.toml"), text.replace("rebuild-topics", "another cause"))?;
+    let (code, text) = run(directory.path(), &["run", "copy.toml", "--report", "out"])?;
+    assert!(code == Some(1) && text.contains("✗ start-refused node 1 with \"another cause\""), "{text}");
+
+    let (code, text) = run(directory.path(), &["print", "exactly-once"])?;
+    assert!(code == Some(2) && text.contains("has checks in Rust"), "{text}");
+    Ok(())
+}

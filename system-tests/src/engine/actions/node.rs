@@ -90,9 +90,11 @@ impl Injector<'_> {
         Ok(())
     }
 
-    /// Starts a node, and checks that it exits with an error whose last lines contain `cause`.
+    /// Starts a node, and checks that it exits with an error whose last lines contain `cause`. In that text,
+    /// `{directory}` is the path of its first log directory.
     pub(super) fn start_refused(&mut self, id: i32, cause: &str) -> anyhow::Result<()> {
         ensure!(!self.cluster.find(id)?.is_running(), "node {id} is running");
+        let cause = &cause.replace("{directory}", &self.cluster.disk(id, 0)?.path().to_string_lossy());
         self.state(id).down = Some("stopped");
         let operator = self.cluster.operator();
         let node = self.cluster.node(id)?;

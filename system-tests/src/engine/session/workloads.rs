@@ -18,20 +18,25 @@ impl<'a> Session<'a> {
                 self.wait(self.timeout(), |session| session.partitions(Some(&topic.name), |_| true))
             })?;
         }
-        let producers = || plan.producers.iter().filter(|producer| producer.autostart);
-        for producer in producers() {
+        let automatic = plan.producers.iter().filter(|producer| producer.autostart);
+        let (checked, unchecked): (Vec<_>, Vec<_>) = automatic.partition(|producer| producer.check);
+        for producer in &checked {
             self.start_producer(&producer.load.topic)?;
         }
         for consumer in plan.consumers.iter().filter(|consumer| consumer.autostart) {
             self.start_consumer(&consumer.group)?;
         }
-        for producer in producers().filter(|producer| producer.check) {
+        for producer in checked {
             let topic = &producer.load.topic;
             context.step(&format!("{topic} takes records"), || {
                 self.wait(self.timeout(), |session| Ok(has_acknowledged(session.producers(topic)?, 1)))
             })?;
         }
         self.start_audits()?;
+        // These may fill the disks, after which the others would never get their first record written.
+        for producer in unchecked {
+            self.start_producer(&producer.load.topic)?;
+        }
         for application in plan.applications.iter().filter(|application| application.autostart) {
             self.run_step(&Task::Application(ApplicationAction::Start, application.name.clone()).into())?;
         }
