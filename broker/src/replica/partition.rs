@@ -313,7 +313,9 @@ impl Partition {
         let cut = end.min(own_end);
         tracing::info!(partition = %self.name(), %epoch, %cut, "truncating to the leader's diverging offset");
         let high_watermark = self.log.high_watermark();
-        if cut < high_watermark {
+        // Retention in a saturated directory also deletes records that were never committed, and moves the high
+        // watermark past them.
+        if cut.max(self.log.start_offset()) < high_watermark {
             tracing::error!(
                 partition = %self.name(), leader = %from.leader, %cut, %high_watermark,
                 "truncating committed records that the elected leader lacks, as after an unclean election"
