@@ -20,7 +20,7 @@ use super::read::recent_appends::RecentAppends;
 use super::read::tail_cache::TailCache;
 use super::read::view::{Offsets, Shared, View};
 use super::segment::listing::Listing;
-use super::segment::{Segment, indexer};
+use super::segment::{KeptOpen, Segment, indexer};
 use super::state::damage::{Damage, DamageList};
 use super::state::epoch_rebuild;
 use super::state::producers::Producers;
@@ -158,6 +158,7 @@ impl Log {
             purpose,
             last_stop,
             remote_start: None,
+            kept_open: Vec::new(),
         };
         opening.prepare()?;
         let has_foreign_gaps = opening.accept_foreign_gaps()?;
@@ -259,6 +260,8 @@ struct Opening<'a> {
     /// The log start offset, if the oldest records are only in remote storage. `last_stop` then holds the local
     /// log start offset.
     remote_start: Option<Offset>,
+    /// The files of the active segment, until the leader epochs are verified against it.
+    kept_open: Vec<KeptOpen>,
 }
 
 impl Opening<'_> {
@@ -340,7 +343,18 @@ impl Opening<'_> {
         };
 
         let lacking = listing.read_offset(dir, LACKING)?;
-        let resumed = if last_stop.clean && lacking.is_none() { recovery.resume(&segments)? } else { None };
+        let mut resumed = None;
+        if last_stop.clean
+            && lacking.is_none()
+            && let Some(active) = segments.last()
+        {
+            let files = active.keep_open();
+            resumed = recovery.resume(&segments)?;
+            // A full recovery writes to the files, so they must be closed before it.
+            if resumed.is_some() {
+                self.kept_open = files;
+            }
+        }
         let from = lacking.map_or(evidence.synced, |lacking| lacking.plus(-1).min(evidence.synced));
         let found = resumed.map_or_else(|| recovery.recover(&mut segments, from, &mut self.epochs), Ok)?;
 

@@ -67,17 +67,6 @@ impl Recovery<'_> {
     /// recovery.
     pub(crate) fn resume(&mut self, segments: &[Arc<Segment>]) -> Result<Option<Found>, FileError> {
         let Some(active) = segments.last() else { return Ok(None) };
-        if active.size_bytes() == 0 {
-            return self.resume_at(active, segments);
-        }
-        active.log.while_open(|| self.resume_at(active, segments))
-    }
-
-    fn resume_at(
-        &mut self,
-        active: &Arc<Segment>,
-        segments: &[Arc<Segment>],
-    ) -> Result<Option<Found>, FileError> {
         let (position, end_offset) = active.intact_end_before(Offset(i64::MAX))?;
         let was_closed = end_offset == self.evidence.synced || self.snapshots.last() == Some(&end_offset);
         if !was_closed

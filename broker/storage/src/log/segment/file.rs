@@ -20,6 +20,18 @@ pub(crate) struct SegmentFile {
     slot: OnceLock<Arc<Slot>>,
 }
 
+/// Closes a file that was only read when it is dropped.
+pub(crate) struct KeptOpen {
+    _file: Arc<DiskFile>,
+    slot: Arc<Slot>,
+}
+
+impl Drop for KeptOpen {
+    fn drop(&mut self) {
+        self.slot.close_unwritten();
+    }
+}
+
 impl SegmentFile {
     /// Names a file without opening or creating it.
     pub(crate) const fn new(dir: Arc<Path>, offset: Offset, kind: Kind) -> Self {
@@ -96,16 +108,13 @@ impl SegmentFile {
         work(&file)
     }
 
-    /// Keeps the file open during `read`, which would otherwise open it several times. Nothing else may use the file
-    /// yet.
-    pub(crate) fn while_open<T>(&self, read: impl FnOnce() -> Result<T, FileError>) -> Result<T, FileError> {
+    /// Keeps the file open for a series of reads, each of which would otherwise open it. Nothing may write to it
+    /// meanwhile. `None` if it is open already, or cannot be opened, which the first read then reports.
+    pub(super) fn keep_open(&self) -> Option<KeptOpen> {
         if self.opened().is_some() {
-            return read();
+            return None;
         }
-        let _file = self.get()?;
-        let result = read();
-        self.slot().close_unwritten();
-        result
+        Some(KeptOpen { _file: self.get().ok()?, slot: Arc::clone(self.slot()) })
     }
 
     /// The size, without opening the file.

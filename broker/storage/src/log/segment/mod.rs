@@ -32,6 +32,7 @@ use super::LogConfig;
 use super::io::{self, DiskFile};
 use super::names::Kind;
 use crate::FileError;
+pub(crate) use file::KeptOpen;
 use file::SegmentFile;
 use headers::{HeaderIter, LocatedHeader};
 use index::{Index, OffsetEntry, TimeEntry};
@@ -277,6 +278,17 @@ impl Segment {
     /// The index files that the segment should have.
     pub(super) fn indexes(&self) -> impl Iterator<Item = &SegmentFile> {
         [self.offsets.file(), self.times.file()].into_iter().chain(self.transactions.file())
+    }
+
+    /// Keeps the records and the offset and time indexes open while a cleanly closed log is read at its opening.
+    pub(crate) fn keep_open(&self) -> Vec<KeptOpen> {
+        if self.size_bytes() == 0 {
+            return Vec::new();
+        }
+        [&self.log, self.offsets.file(), self.times.file()]
+            .into_iter()
+            .filter_map(SegmentFile::keep_open)
+            .collect()
     }
 
     /// Like [`indexes`](Self::indexes), without those that a saturated directory has not created yet.
