@@ -82,8 +82,8 @@ pub struct Admission {
     large: [Arc<Semaphore>; 3],
 }
 
-/// Requests of one class never wait for those of another. Producers wait for followers, and an idle consumer's fetch
-/// keeps its memory for long.
+/// Each class has a share of the memory for which it never waits. Producers wait for followers, and an idle
+/// consumer's fetch keeps its memory for long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
     Produce,

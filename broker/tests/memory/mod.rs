@@ -5,5 +5,6 @@ pub(crate) mod fetches;
 mod heap;
 #[cfg(target_env = "gnu")]
 mod largest_requests;
+mod offsets;
 #[cfg(target_env = "gnu")]
 mod schema;

@@ -21,7 +21,7 @@ use wire::messages::{
 use super::{await_write, limit_repeats, topic_name};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
-use crate::network::RequestContext;
+use crate::network::{ReadMemory, RequestContext};
 
 /// The first version with a group-level error code.
 const GROUP_ERROR: i16 = 2;
@@ -29,6 +29,8 @@ const GROUP_ERROR: i16 = 2;
 const BATCHED: i16 = 8;
 /// The first version with topic ids.
 const BY_ID: i16 = 10;
+/// The memory of an offset in a response, before and after it is encoded, without its metadata.
+const OFFSET_BYTES: usize = 128;
 
 pub(in crate::api::broker) async fn handle(
     broker: &Arc<Broker>,
@@ -46,11 +48,7 @@ pub(in crate::api::broker) async fn handle(
         let mut passes = limit_repeats();
         let groups =
             request.groups.into_iter().filter(|group| group.topics.is_some() || passes(&group.group_id));
-        let mut fetched = Vec::new();
-        for group in groups.collect::<Vec<_>>() {
-            fetched.push(fetcher.fetch(group).await);
-        }
-        return OffsetFetchResponse::default().with_groups(fetched);
+        return OffsetFetchResponse::default().with_groups(fetcher.fetch_all(groups.collect()).await);
     }
     let topics = request.topics.map(|topics| {
         let topic = |OffsetFetchRequestTopic { name, partition_indexes }| OffsetFetchRequestTopics {
@@ -118,6 +116,28 @@ struct Fetcher<'a> {
 }
 
 impl Fetcher<'_> {
+    /// Fetches groups while their offsets fit into the memory for responses. The first always does. The others get
+    /// an error on which clients ask for them again.
+    async fn fetch_all(&mut self, groups: Vec<OffsetFetchRequestGroup>) -> Vec<OffsetFetchResponseGroup> {
+        let memory = ReadMemory::for_records(&self.broker.admission);
+        let mut is_full = false;
+        let mut fetched = Vec::with_capacity(groups.len());
+        for group in groups {
+            if is_full {
+                let later = OffsetFetchResponseGroup::default().with_group_id(group.group_id.into());
+                fetched.push(later.with_error_code(ResponseError::CoordinatorLoadInProgress.code()));
+                continue;
+            }
+            let response = self.fetch(group).await;
+            let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+            let bytes =
+                partitions.map(|it| OFFSET_BYTES + it.metadata.as_ref().map_or(0, |text| text.len())).sum();
+            is_full = memory.reserve(bytes) < bytes;
+            fetched.push(response);
+        }
+        fetched
+    }
+
     async fn fetch(&mut self, group: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup {
         let group_id = group.group_id;
         let response = OffsetFetchResponseGroup::default().with_group_id(group_id.clone().into());
