@@ -110,7 +110,7 @@ scenarios! {
     soak_lying_disk: "lying-disk",
     #[ignore = "long"]
     soak_power_loss: "power-loss",
-    #[ignore = "long, and needs root"]
+    #[ignore = "long"]
     soak_network_splits: "network-splits",
     #[ignore = "long"]
     soak_nodes_die: "nodes-die",
