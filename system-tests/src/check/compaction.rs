@@ -32,7 +32,7 @@ impl Compaction {
         }
         for sent in history.sent.iter().filter(|sent| rules.keys.is_tombstone(sent.stamp.id)) {
             if history.fate(&sent.stamp) != Fate::Aborted
-                && rules.removals.permit_expiry(sent.sent_at, rules.now)
+                && rules.removals.permit_expiry(sent.sent_at, rules.now_for(sent))
             {
                 let latest = keys.entry((sent.partition, rules.keys.key(sent.stamp.id))).or_default();
                 latest.expired = latest.expired.max(Some(sent.stamp.id.sequence));

@@ -40,7 +40,7 @@ impl<'a> Explanations<'a> {
         let records = self.ends.get(&partition).map_or(0, |end| end.saturating_sub(offset).max(0));
         let bytes_from = records.unsigned_abs().saturating_mul(self.rules.record_bytes + OVERHEAD_BYTES_MAX);
         let record = Candidate { partition, offset, sent_at: sent.sent_at, bytes_from };
-        self.rules.removals.permit(record, self.rules.now)
+        self.rules.removals.permit(record, self.rules.now_for(sent))
     }
 
     /// Whether a record that is still in the log is eligible for removal by retention, `DeleteRecords` or compaction.

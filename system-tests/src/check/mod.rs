@@ -16,7 +16,8 @@ mod settings;
 mod summary;
 mod transactions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use anomaly::Anomaly;
@@ -42,6 +43,15 @@ pub(crate) struct Rules {
     pub(crate) final_reader: Option<u32>,
     /// The current time, for computing the age of records.
     pub(crate) now: Duration,
+    /// The ages of the records whose timestamps are not the times at which they were sent.
+    pub(crate) ages: Arc<HashMap<RecordId, Duration>>,
+}
+
+impl Rules {
+    /// The time at which a record sent with a true timestamp would be as old as `sent` is now.
+    fn now_for(&self, sent: &Sent) -> Duration {
+        self.ages.get(&sent.stamp.id).map_or(self.now, |age| sent.sent_at.saturating_add(*age))
+    }
 }
 
 /// Returns all anomalies in `history`, most severe first.

@@ -103,11 +103,6 @@ impl Removals {
         removals
     }
 
-    /// These removals, for records whose timestamps are up to `age` older than the times at which they were sent.
-    pub(super) fn older_by(&self, age: Duration) -> Self {
-        Self { clock_skew: self.clock_skew.saturating_add(age), ..self.clone() }
-    }
-
     fn add_deletion(&mut self, partition: i32, offset: i64, at: Duration) {
         if offset < 0 {
             let emptied_at = self.emptied_at.entry(partition).or_default();

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use clap::Args;
 
 use crate::engine::{Run, Suite};
@@ -57,7 +58,9 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Plan> {
 fn read_with(path: &Path, parse: fn(&str, &Path) -> anyhow::Result<Plan>) -> anyhow::Result<Plan> {
     let text = plan::read_text(path)?;
     if !text.trim_start().starts_with('{') {
-        return parse(&text, path);
+        let plan = parse(&text, path)?;
+        plan.check_complete().with_context(|| path.display().to_string())?;
+        return Ok(plan);
     }
     Ok(Plan {
         description: format!("The steps of {}.", path.display()),

@@ -210,11 +210,7 @@ impl Arguments {
 
     fn save(&self, plan: &Plan) -> anyhow::Result<()> {
         let path = self.report.join(format!("{}.toml", plan.name));
-        // The commands must run where they did, and not beside the saved file.
-        let directory =
-            if self.scenario.is_some() { Some(std::path::absolute(&plan.directory)?) } else { None };
-        fs::write(&path, plan.to_toml_in(directory.as_deref())?)
-            .with_context(|| format!("writing {}", path.display()))?;
+        fs::write(&path, plan.to_toml()?).with_context(|| format!("writing {}", path.display()))?;
         println!("these steps fail; replay them with: system-tests run {}", files::quoted(&path));
         Ok(())
     }

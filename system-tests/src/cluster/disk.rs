@@ -315,7 +315,7 @@ impl Disk {
     /// Runs a shell script on the disk and returns its trimmed output.
     pub(crate) fn output(&self, script: &str) -> anyhow::Result<String> {
         let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("cd \"$1\" && {script}"), "sh"]).arg(self.path());
+        shell.args(["-c", &format!("cd \"$1\" || exit\n{script}"), "sh"]).arg(self.path());
         Ok(self.run_checked(shell)?.trim().to_owned())
     }
 

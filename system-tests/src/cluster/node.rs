@@ -17,7 +17,7 @@ use super::wall_clock::WallClock;
 use super::{metrics, names, properties};
 use crate::cluster::backend::{Host, Link, Process, Skip};
 use crate::cluster::target::Target;
-use crate::wait::{self, TIMEOUT, WaitError};
+use crate::wait::{self, Probe, TIMEOUT, WaitError};
 
 /// The interval at which a process is checked for exit.
 const EXIT_INTERVAL: Duration = Duration::from_millis(20);
@@ -288,6 +288,29 @@ impl Node {
             error.trim()
         );
         Ok(output.stdout)
+    }
+
+    /// Runs a user's shell script in the root directory of one of the node's disks. It is killed, with what it has
+    /// started, at the timeout or when the run is interrupted.
+    pub(crate) fn run_on(&self, disk: &Disk, script: &str, timeout: Duration) -> anyhow::Result<()> {
+        ensure!(!disk.hangs(), "{} hangs", disk.name);
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("cd \"$1\" || exit\n{script}"), "sh"]).arg(disk.path());
+        let log = self.log.with_file_name("script.log");
+        std::fs::write(&log, "").with_context(|| format!("writing {}", log.display()))?;
+        let process = self.host.start(command, &log)?;
+        let ended = wait::until(timeout, || {
+            Ok(process.ended().map_or(Probe::NotYet("it is still running".into()), Probe::Ready))
+        });
+        let status = ended?;
+        let output = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();
+        ensure!(
+            status.success(),
+            "the script failed on {} ({status}): {}",
+            disk.name,
+            super::tail(&output, 4)
+        );
+        Ok(())
     }
 
     /// The status line and body of the node's `/health` response.

@@ -16,6 +16,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::ensure;
+
 pub(crate) use condition::{Condition, DIRECTORY_STATES, Leader, PartitionState};
 pub(crate) use read::{parse, parse_step, parse_strictly, read_text};
 pub(crate) use standard::{FLOOD, standard_plan};
@@ -55,6 +57,8 @@ pub(crate) struct Plan {
     pub(crate) steps: Vec<PlanStep>,
     /// The working directory of commands.
     pub(crate) directory: PathBuf,
+    /// That directory as a scenario file names it, unless it is the file's own.
+    pub(crate) working_directory: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -246,7 +250,24 @@ impl Plan {
             expectations: Vec::new(),
             steps: Vec::new(),
             directory: ".".into(),
+            working_directory: None,
         }
+    }
+
+    /// Fails if a producer or a group waits for a step that the plan lacks. The final checks would need it.
+    pub(crate) fn check_complete(&self) -> anyhow::Result<()> {
+        let has = |task| self.steps.iter().any(|step| step.task == task);
+        for Producer { load, .. } in self.producers.iter().filter(|it| it.check && !it.autostart) {
+            ensure!(
+                has(Task::StartProducer(load.topic.clone())),
+                "no step starts the producer of {}",
+                load.topic
+            );
+        }
+        for Consumer { group, .. } in self.consumers.iter().filter(|it| !it.autostart) {
+            ensure!(has(Task::StartConsumer(group.clone())), "no step starts group {group}");
+        }
+        Ok(())
     }
 
     fn uses(&self, wanted: fn(&Action) -> bool) -> bool {

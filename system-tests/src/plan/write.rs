@@ -1,10 +1,8 @@
 //! Writes a plan as a scenario file.
 
 use std::fmt::Write as _;
-use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use quotafs::Size;
 use toml::Value;
 
@@ -48,18 +46,11 @@ impl Table {
 impl Plan {
     /// Serializes the plan as a scenario file that [`super::parse`] can read.
     pub(crate) fn to_toml(&self) -> anyhow::Result<String> {
-        self.to_toml_in(None)
-    }
-
-    /// Like [`Self::to_toml`], for a file whose commands run in `directory` instead of its own.
-    pub(crate) fn to_toml_in(&self, directory: Option<&Path>) -> anyhow::Result<String> {
-        let directory =
-            directory.map(|path| path.to_str().context("the working directory is not UTF-8")).transpose()?;
         let mut file = Table::default();
         file.set("version", VERSION)
             .set("name", self.name.as_str())
             .set("description", self.description.as_str())
-            .set_some("working_directory", directory)
+            .set_some("working_directory", self.working_directory.as_deref())
             .set_some("timeout", self.timeout.map(duration))
             .unless_true("heal", self.heal);
         file.header("[cluster]")

@@ -34,7 +34,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
 
         session.steps(
             "do = 'stop-producer', topic = 'flood'
-             do = 'delete-topic', topic = 'flood'
+             do = 'delete-topic', topic = 'flood', timeout = '0s'
              wait = 'used-below', node = 1, size = '16MiB', label = 'the space is back'
              do = 'create-topic', topic = 'after'
              do = 'start-producer', topic = 'after'

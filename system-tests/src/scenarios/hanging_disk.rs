@@ -27,7 +27,8 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
              wait = 'progress', topic = 'calm', records = 1000
              do = 'repair', node = 1
              wait = 'progress', topic = 'stuck', records = 200
-             wait = 'in-sync', topic = 'stuck'"
+             wait = 'in-sync', topic = 'stuck'
+             expect = 'running', node = 1"
         ))
     })
 }

@@ -36,7 +36,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         start_after(session, "kill", 1)?;
 
         session.step("do = 'stop-producer', topic = 'flood'")?;
-        session.step("do = 'delete-topic', topic = 'flood'")?;
+        session.step("do = 'delete-topic', topic = 'flood', timeout = '0s'")?;
         start_after(session, "kill", 1)?;
         session.step("wait = 'used-below', node = 1, size = '48MiB', label = 'the space is back'")?;
         session.step("wait = 'has-space', topic = 'orders'")?;

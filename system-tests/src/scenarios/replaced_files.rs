@@ -34,7 +34,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         session.act("delete the configuration", |cluster| cluster.node(1)?.delete_configuration())?;
         session.steps(
             "wait = 'no-leader', topic = 'notes'
-             do = 'restore-files', node = 1
+             do = 'restore-files', node = 1, timeout = '0s'
              wait = 'in-sync', topic = 'notes'
              wait = 'progress', topic = 'notes', records = 200
              do = 'stop-producer', topic = 'notes'",

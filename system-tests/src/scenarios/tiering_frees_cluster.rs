@@ -50,6 +50,7 @@ fn run(context: &TestContext, kind: StoreKind) -> anyhow::Result<()> {
              wait = 'has-space', topic = 'orders'
              do = 'read-back', topic = 'orders'",
         )?;
-        start_after(session, "kill", "'all'")
+        start_after(session, "kill", "'all'")?;
+        session.step("do = 'read-back', topic = 'orders'")
     })
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 use super::Feature;
 use super::setup::{IDLE, Setup};
-use crate::plan::action::Action;
-use crate::plan::{ApplicationAction, FLOOD, Plan, Task};
+use crate::plan::action::{Action, NodeAction, Nodes};
+use crate::plan::{Application, ApplicationAction, Condition, FLOOD, Plan, Task};
 use crate::proxy::client_faults::{ClientFault, Effect};
 
 /// The lengths of an application's pause. The last outlasts the default `session.timeout.ms` of 45 s.
@@ -23,7 +23,7 @@ const CLIENT_FAULT_TIME: Duration = Duration::from_secs(4);
 pub(crate) struct OwnScenario(pub(super) Plan);
 
 impl OwnScenario {
-    pub(crate) fn new(plan: Plan) -> anyhow::Result<Self> {
+    pub(crate) fn new(mut plan: Plan) -> anyhow::Result<Self> {
         for name in [FLOOD, IDLE] {
             ensure!(
                 plan.topics.iter().all(|topic| topic.name != name),
@@ -34,6 +34,15 @@ impl OwnScenario {
             plan.heal,
             "the soak removes its faults at the end, so the scenario cannot have `heal = false`"
         );
+        // A failing seed is saved in another directory, and its commands must still run in this one.
+        plan.directory = std::path::absolute(&plan.directory)?;
+        plan.working_directory =
+            Some(plan.directory.to_str().context("its directory's name is not UTF-8")?.into());
+        // The drawn faults need a healthy cluster to begin with.
+        if plan.steps.iter().any(|step| matches!(step.task, Task::Do(_))) {
+            plan.steps.push(Action::Node(NodeAction::Heal, Nodes::All).into());
+            plan.steps.push(Task::Wait(Condition::Running(Nodes::All)).into());
+        }
         Ok(Self(plan))
     }
 
@@ -66,12 +75,20 @@ impl OwnScenario {
         .contains(&feature)
     }
 
+    /// Whether an application runs after the file's own steps. A batch job may have finished.
+    fn keeps_running(&self, application: &Application) -> bool {
+        let last = self.0.steps.iter().rev().find_map(|step| match &step.task {
+            Task::Application(action, name) if *name == application.name => Some(*action),
+            _ => None,
+        });
+        !application.wait_for_exit
+            && matches!(last, None | Some(ApplicationAction::Start | ApplicationAction::Resume))
+    }
+
     /// The steps of one event of a fault that only applications have. `None` for other kinds.
     pub(super) fn draw(&self, feature: Feature, random: &mut StdRng) -> Option<Vec<Task>> {
         use ApplicationAction::{Kill, Pause, Resume, Start, Stop};
-        // A batch job may have finished, and a step may not have started an application.
-        let services =
-            Vec::from_iter(self.0.applications.iter().filter(|it| it.autostart && !it.wait_for_exit));
+        let services = Vec::from_iter(self.0.applications.iter().filter(|it| self.keeps_running(it)));
         let (begin, length, end) = match feature {
             Feature::ApplicationPause => (Pause, Duration::from_secs(*PAUSES_S.choose(random)?), Resume),
             Feature::ApplicationCrash => (Kill, DOWNTIME, Start),

@@ -77,3 +77,10 @@ fn ignoring_delivery_errors_loses_records() {
 fn resending_after_delivery_errors_passes() {
     assert_passes_without("ignore-delivery-errors", &[]);
 }
+
+#[test]
+fn output_that_the_scenario_deletes_while_it_is_written_is_not_lost() {
+    let delete = "\n[[step]]\nafter = '200ms'\ndo = 'delete-records'\ntopic = 'invoices'\n";
+    let scenario = example("commit-before-processing").replace("--bug commit-before-processing", "");
+    assert_eq!(run(&(scenario + &delete.repeat(8)), &[]), TestOutcome::Held);
+}

@@ -22,7 +22,7 @@ fn a_paused_application_stands_still_and_one_that_exits_starts_again() {
         cluster.nodes = 1
         application = [
           { name = "clock", command = "echo up; while :; do echo >>ticks; sleep 0.01; done" },
-          { name = "flaky", command = "echo >>starts; [ $(wc -l <starts) = 3 ] && echo third && exec sleep 600", restart = true },
+          { name = "flaky", command = "echo >>starts; echo start $(wc -l <starts); [ $(wc -l <starts) = 3 ] && echo third && exec sleep 600", restart = true },
         ]
         step = [
           { wait = "output", application = "clock", contains = "up" },
@@ -32,6 +32,7 @@ fn a_paused_application_stands_still_and_one_that_exits_starts_again() {
           { do = "resume-application", application = "clock" },
           { wait = "command", command = "test -e ticks" },
           { wait = "output", application = "flaky", contains = "third" },
+          { expect = "output", application = "flaky", contains = "start 1" },
           { do = "pause-application", application = "clock" },
         ]"#;
     let (code, text) = run(tempfile::tempdir().unwrap().path(), scenario, "run test.toml --report out");
@@ -64,4 +65,41 @@ fn long_a_fenced_application_passes_under_soak() {
     let (code, text) =
         run(tempfile::tempdir().unwrap().path(), &NOT_FENCED.replace(" --bug not-fenced", ""), SOAK);
     assert!(code == Some(0) && text.contains("runs with each fault: application-pause 1"), "{text}");
+}
+
+#[test]
+fn a_killed_application_has_not_finished() {
+    let scenario = "cluster.nodes = 1
+        application = [{ name = 'job', command = 'exec sleep 600' }]
+        step = [{ do = 'kill-application', application = 'job' }, { wait = 'finished', application = 'job' }]";
+    let (code, text) = run(tempfile::tempdir().unwrap().path(), scenario, "run test.toml");
+    assert!(code == Some(1) && text.contains("it has ended with signal: 9"), "{text}");
+}
+
+#[test]
+fn a_script_on_a_disk_stays_there_and_ends_at_its_timeout() {
+    let scenario = "cluster.nodes = 1
+        step = [
+          { do = 'run-on-disk', node = 1, command = 'true & test -e meta.properties' },
+          { do = 'run-on-disk', node = 1, command = 'sleep 600; true', timeout = '1s' },
+        ]";
+    let (code, text) = run(tempfile::tempdir().unwrap().path(), scenario, "run test.toml");
+    assert!(
+        code == Some(1) && text.contains("✓ run-on-disk") && text.contains("timed out after 1 s"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_children_of_an_application_end_with_a_killed_runner() {
+    let directory = tempfile::tempdir().unwrap();
+    // The shell's parent is the runner. `cat` ends when the last process that holds the FIFO has ended.
+    let scenario = "cluster.nodes = 1
+        application = [{ name = 'shop', command = 'exec 3>alive; sleep 600 & until [ -e go ]; do sleep 0.1; done; kill -KILL $PPID; wait' }]
+        step = [{ do = 'run', command = 'touch go' }, { do = 'sleep', for = '10m' }]";
+    assert!(Command::new("mkfifo").arg(directory.path().join("alive")).status().unwrap().success());
+    let mut cat =
+        Command::new("timeout").args(["120", "cat", "alive"]).current_dir(&directory).spawn().unwrap();
+    assert_eq!(run(directory.path(), scenario, "run test.toml").0, None);
+    assert!(cat.wait().unwrap().success());
 }

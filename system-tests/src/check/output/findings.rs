@@ -76,6 +76,9 @@ impl Ledger {
             (offset_in(starts)..offset_in(ends)).contains(&position.offset)
         });
         let mut missing: Vec<_> = due.filter(|(_, id)| !self.outputs.contains_key(id)).collect();
+        if missing.len() as u64 <= self.unread_outputs {
+            return None;
+        }
         missing.sort_unstable_by_key(|(position, _)| *position);
 
         let heading = format!("{} of {} inputs have no output", missing.len(), self.inputs.len());

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::time::Duration;
 
 use super::reading::Reading;
 use super::{Expectation, Offsets, Record};
@@ -85,6 +86,8 @@ pub(crate) struct Ledger {
     /// once it has processed all input.
     pub(crate) input_ends: Offsets,
     pub(crate) counts: Counts,
+    /// The offsets of the output that were removed before they were read. As many inputs may lack an output.
+    pub(crate) unread_outputs: u64,
     /// The first error that made it impossible to compare the input and output topics.
     pub(crate) error: Option<String>,
 }
@@ -98,6 +101,7 @@ impl Ledger {
             output_reading: Reading::default(),
             input_ends: Offsets::new(),
             counts: Counts::default(),
+            unread_outputs: 0,
             error: None,
         }
     }
@@ -110,9 +114,13 @@ impl Ledger {
         }
     }
 
-    pub(crate) fn add_output(&mut self, record: &Record) {
+    /// Adds an output record that was read at this time, unless it was read before.
+    pub(crate) fn add_output(&mut self, record: &Record, read_at: Duration) {
+        if self.output_reading.has(record) {
+            return;
+        }
         self.counts.outputs += 1;
-        if let Err(cause) = self.match_output(record) {
+        if let Err(cause) = self.match_output(record, read_at) {
             self.error.get_or_insert_with(|| unmatchable(&self.expectation.output, record, &cause));
         }
     }
@@ -142,9 +150,9 @@ impl Ledger {
         Ok(())
     }
 
-    fn match_output(&mut self, record: &Record) -> Result<(), String> {
+    fn match_output(&mut self, record: &Record, read_at: Duration) -> Result<(), String> {
         check_limit(self.counts.outputs)?;
-        self.output_reading.add(record);
+        self.output_reading.add(record, read_at);
         let id = match self.expectation.output_id.id(record) {
             Err(_) if self.expectation.allow_unmatched => return Ok(()),
             id => Label::new(&id?),

@@ -32,7 +32,7 @@ fn records(text: &str) -> impl Iterator<Item = Record> {
 fn ledger(expectation: Expectation, input: &str, output: &str) -> Ledger {
     let mut ledger = Ledger::new(expectation);
     records(input).for_each(|record| ledger.add_input(&record));
-    records(output).for_each(|record| ledger.add_output(&record));
+    records(output).for_each(|record| ledger.add_output(&record, Duration::ZERO));
     ledger
 }
 
@@ -142,7 +142,9 @@ fn input_that_was_not_taken_is_unprocessed() {
 fn lost_at_the_end(start: i64, last: &str, removals: &Removals) -> usize {
     let ledger = ledger(expectation(Delivery::AtLeastOnce), "", "a1 b1 a2");
     let mut reading = Reading::default();
-    records(last).filter(|record| record.value != Some("-".into())).for_each(|record| reading.add(&record));
+    records(last)
+        .filter(|record| record.value != Some("-".into()))
+        .for_each(|record| reading.add(&record, Duration::ZERO));
     let last = FinalReading { reading, starts: [(0, start)].into(), at: Duration::ZERO, timestamp_ms: 0 };
     let finding = ledger.output_reading.lost_in(&last, removals, "out");
     finding.map_or(0, |finding| finding.split(' ').nth(1).unwrap().parse().unwrap())
@@ -157,25 +159,38 @@ fn an_output_may_be_gone_only_if_the_scenario_removed_it() {
     assert_eq!(lost(0, "a1 b1 a2"), [0, 0, 0]);
     assert_eq!(lost(1, "- b1 a2"), [1, 0, 0]);
     assert_eq!(lost(0, "- b1 a2"), [1, 1, 0]);
-    assert_eq!(lost(3, ""), [3, 2, 2]);
+    assert_eq!(lost(3, ""), [3, 2, 3]);
     assert_eq!(lost(0, "a1 b1"), [1, 1, 1]);
     assert_eq!(lost(0, "a1 c1 a2"), [1, 1, 1]);
 }
 
-#[test]
-fn a_declared_loss_excuses_only_the_output_before_it() {
+/// The finding if three outputs, each with a timestamp and the second at which it was read, are gone after 10 s.
+fn all_gone(outputs: [(i64, u64); 3], removals: &Removals) -> String {
     let mut reading = Reading::default();
-    for (record, timestamp_ms) in records("a1 b1 c1").zip([1_000, 6_000, 7_000]) {
-        reading.add(&Record { timestamp_ms, ..record });
+    for (record, (timestamp_ms, read_at_s)) in records("a1 b1 c1").zip(outputs) {
+        reading.add(&Record { timestamp_ms, ..record }, Duration::from_secs(read_at_s));
     }
     let last = FinalReading {
         reading: Reading::default(),
         starts: [(0, 3)].into(),
         at: Duration::from_secs(10),
-        timestamp_ms: 10_000,
+        timestamp_ms: 0,
     };
+    reading.lost_in(&last, removals, "out").unwrap()
+}
+
+#[test]
+fn a_declared_loss_excuses_only_the_output_before_it_whatever_its_timestamps() {
     let mut removals = Removals::default();
     removals.lost_until = Some(Duration::from_secs(5));
-    let finding = reading.lost_in(&last, &removals, "out").unwrap();
+    let finding = all_gone([(0, 1), (-60_000, 6), (600_000, 7)], &removals);
+    assert!(finding.starts_with("lost: 2 of 3") && !finding.contains("offset 0"), "{finding}");
+}
+
+#[test]
+fn retention_excuses_only_the_outputs_with_old_timestamps() {
+    let defaults: crate::check::NodeSettings<'_> = Box::new(|_| None);
+    let removals = Removals::of("out", &[], &[defaults], crate::clients::workload::Clock::start());
+    let finding = all_gone([(-8 * 86_400_000, 1), (0, 1), (0, 1)], &removals);
     assert!(finding.starts_with("lost: 2 of 3") && !finding.contains("offset 0"), "{finding}");
 }

@@ -1,14 +1,18 @@
 //! The example application as one of several members of a group, which writes and commits in transactions.
 //!
-//! It exits on any error, and relies on being started again.
+//! It aborts a transaction that fails, and reads its records again. On other errors it exits, and relies on being
+//! started again.
 
 use std::collections::BTreeMap;
+use std::mem::ManuallyDrop;
+use std::ops::Range;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
 use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext, ConsumerGroupMetadata, Rebalance};
+use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, Producer as _};
 use rdkafka::{ClientContext, Message as _, Offset, TopicPartitionList};
 
@@ -20,25 +24,31 @@ use crate::wait::{self, TIMEOUT};
 /// How long a transaction may take before the process exits. librdkafka can block beyond its own timeouts.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The group membership of the latest assignment, until the main loop takes it.
+enum Change {
+    Revoked,
+    Assigned(ConsumerGroupMetadata),
+}
+
+/// The latest change of the assignment, until the main loop takes it.
 #[derive(Default)]
-struct Assignments(Mutex<Option<ConsumerGroupMetadata>>);
+struct Assignments(Mutex<Option<Change>>);
 
 impl ClientContext for Assignments {}
 
 impl ConsumerContext for Assignments {
     fn post_rebalance(&self, consumer: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
-        if matches!(rebalance, Rebalance::Assign(_)) {
-            *self.0.lock() = consumer.group_metadata();
-        }
+        *self.0.lock() = match rebalance {
+            Rebalance::Assign(_) => consumer.group_metadata().map(Change::Assigned),
+            _ => Some(Change::Revoked),
+        };
     }
 }
 
-/// Invoices, and the offset after their last order in each partition.
+/// Invoices, and the offsets of their orders in each partition.
 #[derive(Default)]
 struct Batch {
     invoices: Vec<Invoice>,
-    ends: BTreeMap<i32, i64>,
+    offsets: BTreeMap<i32, Range<i64>>,
 }
 
 impl Arguments {
@@ -63,25 +73,48 @@ impl Arguments {
         println!("reading {INPUT}");
 
         let mut batch = Batch::default();
+        let mut is_assigned = false;
         while !wait::is_interrupted() {
             let polled = consumer.poll(POLL_TIMEOUT);
-            if let Some(current) = consumer.context().0.lock().take() {
-                // The new assignment starts at the committed offsets.
+            if let Some(change) = consumer.context().0.lock().take() {
+                // The next assignment starts at the committed offsets.
                 batch = Batch::default();
-                if self.bug != Some(Bug::NotFenced) {
+                is_assigned = matches!(change, Change::Assigned(_));
+                if let Change::Assigned(current) = change
+                    && self.bug != Some(Bug::NotFenced)
+                {
                     membership = current;
                 }
             }
-            if let Some(Ok(order)) = &polled {
+            if is_assigned && let Some(Ok(order)) = &polled {
                 batch.invoices.push(Invoice::new(order)?);
-                batch.ends.insert(order.partition(), order.offset() + 1);
+                let offset = order.offset();
+                batch.offsets.entry(order.partition()).or_insert(offset..offset).end = offset + 1;
             }
             if batch.invoices.len() >= BATCH_RECORDS || (polled.is_none() && !batch.invoices.is_empty()) {
-                exit_if_blocked(|| commit(&producer, &std::mem::take(&mut batch), &membership))?;
+                let batch = std::mem::take(&mut batch);
+                is_assigned = exit_if_blocked(|| match commit(&producer, &batch, &membership) {
+                    Err(error) if requires_abort(&error) => {
+                        println!("aborting: {error}");
+                        abort(&producer, &consumer, &batch)
+                    }
+                    result => result.map(|()| true),
+                })?;
             }
         }
-        Ok(())
+        close(consumer)
     }
+}
+
+/// Leaves the group. Dropping the consumer would do that too, but can wait forever during a rebalance.
+fn close(consumer: BaseConsumer<Assignments>) -> anyhow::Result<()> {
+    let consumer = ManuallyDrop::new(consumer);
+    consumer.close_queue()?;
+    let started = Instant::now();
+    while !consumer.closed() && started.elapsed() < REQUEST_TIMEOUT {
+        consumer.poll(POLL_TIMEOUT);
+    }
+    Ok(())
 }
 
 fn commit(
@@ -90,14 +123,30 @@ fn commit(
     membership: &ConsumerGroupMetadata,
 ) -> anyhow::Result<()> {
     let mut offsets = TopicPartitionList::new();
-    for (partition, end) in &batch.ends {
-        offsets.add_partition_offset(INPUT, *partition, Offset::Offset(*end))?;
+    for (partition, read) in &batch.offsets {
+        offsets.add_partition_offset(INPUT, *partition, Offset::Offset(read.end))?;
     }
     producer.begin_transaction()?;
     // A failed delivery makes the commit fail.
     send(producer, &batch.invoices)?;
     producer.send_offsets_to_transaction(&offsets, membership, REQUEST_TIMEOUT)?;
     Ok(producer.commit_transaction(REQUEST_TIMEOUT)?)
+}
+
+fn requires_abort(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(KafkaError::Transaction(error)) if error.txn_requires_abort())
+}
+
+/// Aborts the transaction, and goes back to the batch's first records. Returns false if that is not possible, because
+/// a rebalance has taken the partitions.
+fn abort(
+    producer: &BaseProducer<Failures>,
+    consumer: &BaseConsumer<Assignments>,
+    batch: &Batch,
+) -> anyhow::Result<bool> {
+    producer.abort_transaction(REQUEST_TIMEOUT)?;
+    let mut starts = batch.offsets.iter().map(|(partition, read)| (*partition, Offset::Offset(read.start)));
+    Ok(starts.all(|(partition, start)| consumer.seek(INPUT, partition, start, REQUEST_TIMEOUT).is_ok()))
 }
 
 fn exit_if_blocked<T>(work: impl FnOnce() -> T) -> T {

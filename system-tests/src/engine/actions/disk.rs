@@ -37,6 +37,13 @@ impl Injector<'_> {
         match action {
             DiskAction::Wipe => return self.wipe(id, selected, &names),
             DiskAction::Corrupt => return self.corrupt(id, selected),
+            DiskAction::Run(script) => {
+                let node = self.cluster.find(id)?;
+                return self
+                    .disks(id, selected)?
+                    .into_iter()
+                    .try_for_each(|disk| node.run_on(disk, script, self.timeout));
+            }
             DiskAction::Copy => return self.copy_disks(id, selected),
             DiskAction::RestoreCopy => return self.restore_copies(id, selected, &names),
             _ => {}
@@ -147,8 +154,11 @@ fn apply(action: &DiskAction, disk: &Disk) -> anyhow::Result<()> {
         }
         DiskAction::Repair => disk.repair(),
         DiskAction::DeleteFiles => disk.clear(),
-        DiskAction::Run(script) => disk.shell(script),
-        DiskAction::Corrupt | DiskAction::Wipe | DiskAction::Copy | DiskAction::RestoreCopy => {
+        DiskAction::Run(_)
+        | DiskAction::Corrupt
+        | DiskAction::Wipe
+        | DiskAction::Copy
+        | DiskAction::RestoreCopy => {
             bail!("{} applies to a node's disks together", action.name())
         }
     }

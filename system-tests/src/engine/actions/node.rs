@@ -53,7 +53,12 @@ impl Injector<'_> {
         match action {
             NodeAction::Kill => self.kill(id, "killed"),
             NodeAction::Stop => self.stop(id),
-            NodeAction::Terminate => self.signal(id, Signal::TERM),
+            NodeAction::Terminate => {
+                self.signal(id, Signal::TERM)?;
+                // Resume the node in case it is paused, so that it can handle SIGTERM.
+                self.cluster.find(id)?.signal(Signal::CONT);
+                Ok(())
+            }
             NodeAction::Start => self.start(id),
             NodeAction::Restart => self.stop(id).and_then(|()| self.start(id)),
             NodeAction::Upgrade => {

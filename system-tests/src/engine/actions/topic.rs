@@ -62,6 +62,7 @@ impl Injector<'_> {
                 if *action == TopicAction::Recreate {
                     self.delete_topic(topic)?;
                 }
+                ensure!(self.is_deleted(topic), "it exists already");
                 self.create_topic(&definition)?;
                 self.deleted_topics.remove(topic);
                 Ok(())

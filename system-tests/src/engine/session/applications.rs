@@ -6,9 +6,10 @@ use anyhow::{Context as _, ensure};
 
 use super::Session;
 use super::program::{Program, Restart};
-use crate::plan::ApplicationAction;
+use crate::plan::action::Settings;
+use crate::plan::{ApplicationAction, CommandLine};
 use crate::report::{EventKind, Subject};
-use crate::wait::Probe;
+use crate::wait::{self, Probe};
 
 /// The least time between two starts of an application with `restart = true`.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
@@ -83,9 +84,37 @@ impl Session<'_> {
             self.context
                 .recorder()
                 .say(&format!("  ! application {name} exited, and starts again: {line:?}"));
+            let output_start = self.application(&name)?.output_start;
             self.start_application(&name)?;
+            self.application(&name)?.output_start = output_start;
         }
         Ok(())
+    }
+
+    /// Runs a command until it exits. The outer error means that the command could not be started or did not finish
+    /// in time. The inner error means that it exited unsuccessfully.
+    pub(super) fn run_command(
+        &mut self,
+        line: &CommandLine,
+        timeout: Duration,
+    ) -> anyhow::Result<anyhow::Result<()>> {
+        let mut program = self.launcher.start("commands", line, &Settings::new())?;
+        wait::until(timeout, || {
+            // The command may need an application that is to be restarted. A failure shows again at the next check.
+            let _ = self.supervise_applications();
+            Ok(Probe::holds(program.has_ended()?, || "it is still running".into()))
+        })?;
+        Ok(program.check())
+    }
+
+    /// Whether an application has exited with 0.
+    pub(super) fn has_finished(&mut self, name: &str) -> anyhow::Result<Probe<()>> {
+        let program = self.application(name)?;
+        Ok(match program.status()? {
+            Some(status) if status.success() => Probe::Ready(()),
+            Some(status) if program.has_ended()? => Probe::Hopeless(format!("it has ended with {status}")),
+            _ => Probe::NotYet(format!("it is still running, and last printed {:?}", program.last_line())),
+        })
     }
 
     /// Resumes every paused application.

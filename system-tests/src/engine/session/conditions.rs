@@ -13,6 +13,9 @@ use crate::plan::Condition;
 use crate::plan::action::Disks;
 use crate::wait::{self, Probe};
 
+/// The least time that one run of a script gets, so that a short timeout means few attempts.
+const SCRIPT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+
 /// A snapshot taken when a `wait` or `expect` step begins. Conditions such as "100 more records are acknowledged" are
 /// evaluated relative to it.
 #[derive(Default)]
@@ -147,8 +150,12 @@ impl Session<'_> {
                 Ok(if health.starts_with("HTTP/1.1 200") { None } else { Some(format!("reports {health}")) })
             }),
             Condition::OnDisk(_, disks, script) => every(ids, |id| {
-                let failure =
-                    self.injector.disks(id, *disks)?.into_iter().find_map(|disk| disk.shell(script).err());
+                let node = self.cluster().find(id)?;
+                let failure = self
+                    .injector
+                    .disks(id, *disks)?
+                    .into_iter()
+                    .find_map(|disk| node.run_on(disk, script, timeout.max(SCRIPT_TIMEOUT_MIN)).err());
                 Ok(failure.map(|error| format!("reports: {error:#}")))
             }),
             Condition::QuorumInSync => self.quorum_in_sync(),
@@ -191,9 +198,7 @@ impl Session<'_> {
                     found => Probe::holds(found, || "it has not printed that".into()),
                 })
             }
-            Condition::Finished(name) => {
-                Ok(Probe::holds(self.application(name)?.has_ended()?, || "it is still running".into()))
-            }
+            Condition::Finished(name) => self.has_finished(name),
             Condition::Written(topic, records) => Ok(self.feeder(topic)?.has_written(*records)),
             Condition::Processed(topic) => self.has_processed(topic, &baseline.goals),
             Condition::Injected(requests) => {
@@ -201,7 +206,7 @@ impl Session<'_> {
                     self.injector.cluster.client_fault_hits().pop().context("there is no client fault")?;
                 Ok(Probe::holds(hits >= u64::from(*requests), || format!("{fault} has affected {hits}")))
             }
-            Condition::Command(command) => Ok(match self.launcher.run(command, timeout) {
+            Condition::Command(command) => Ok(match self.run_command(command, timeout) {
                 Ok(Ok(())) => Probe::Ready(()),
                 Ok(Err(failure)) => Probe::NotYet(format!("{failure:#}")),
                 Err(error) => Probe::Hopeless(format!("{error:#}")),

@@ -63,22 +63,21 @@ impl Session<'_> {
             .iter()
             .partition(|application| application.wait_for_exit && !plan.expectations.is_empty());
         for application in early {
-            self.run_step(&Task::Wait(Condition::Finished(application.name.clone())).into())?;
+            self.wait_for_exit(&application.name)?;
         }
 
         let auditors = std::mem::take(&mut self.auditors);
         let goals = auditors.iter().map(|auditor| self.drain(auditor)).collect::<anyhow::Result<Vec<_>>>()?;
         for application in late {
-            let name = application.name.clone();
-            if application.restart && !application.wait_for_exit {
-                self.wait_until_stable(&name)?;
+            let name = &application.name;
+            if application.wait_for_exit {
+                self.wait_for_exit(name)?;
+                continue;
             }
-            let task = if application.wait_for_exit {
-                Task::Wait(Condition::Finished(name))
-            } else {
-                Task::Application(ApplicationAction::Stop, name)
-            };
-            self.run_step(&task.into())?;
+            if application.restart {
+                self.wait_until_stable(name)?;
+            }
+            self.run_step(&Task::Application(ApplicationAction::Stop, name.clone()).into())?;
         }
 
         for (auditor, (goal, processed)) in auditors.iter().zip(&goals) {
@@ -90,6 +89,13 @@ impl Session<'_> {
             self.context.recorder().say(&format!("    {} inputs, {} outputs", counts.inputs, counts.outputs));
         }
         Ok(())
+    }
+
+    fn wait_for_exit(&mut self, name: &str) -> anyhow::Result<()> {
+        if self.application(name)?.was_interrupted() {
+            return Ok(());
+        }
+        self.run_step(&Task::Wait(Condition::Finished(name.into())).into())
     }
 
     fn finish_inputs(&mut self) -> anyhow::Result<()> {

@@ -18,6 +18,7 @@ use super::{Injector, TestContext};
 use crate::clients::Feeder;
 use crate::clients::workload::{Group, GroupType, Producers, Written};
 use crate::cluster::{Cluster, Node};
+use crate::plan::action::Action;
 use crate::plan::{self, Condition, Plan, PlanStep, Start, Task};
 use crate::wait::{self, Probe, WaitError};
 use program::{Launcher, Program};
@@ -183,10 +184,17 @@ impl<'a> Session<'a> {
     pub(crate) fn perform(&mut self, task: &Task, timeout: Duration) -> anyhow::Result<()> {
         self.performed.push(task.clone().into());
         self.injector.timeout = timeout;
+        if let Task::AcceptLoss(topic) | Task::Do(Action::Topic(_, topic)) = task {
+            let watching = self
+                .auditors
+                .iter()
+                .filter(|it| [&it.expectation.input, &it.expectation.output].contains(&topic));
+            watching.for_each(Auditor::catch_up);
+        }
         match task {
             Task::Do(action) => self.injector.apply(action),
             Task::Sleep(duration) => self.sleep(*duration, Self::check_processes),
-            Task::Run(command) => self.launcher.run(command, timeout)?,
+            Task::Run(command) => self.run_command(command, timeout)?,
             Task::Application(action, name) => self.on_application(*action, name, timeout),
             Task::StartProducer(topic) => self.start_producer(topic),
             Task::StopProducer { topic, abandon } => self.stop_producer(topic, *abandon),

@@ -74,7 +74,9 @@ impl Launcher {
         // SAFETY: between fork and exec only a system call is made, nothing is allocated or locked.
         unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?)) };
         let child = command.spawn().with_context(|| format!("running {program}"))?;
+        let watcher = watch(child.id())?;
         Ok(Program {
+            watcher,
             group: Some(Pid::from_child(&child)),
             child,
             log,
@@ -86,25 +88,27 @@ impl Launcher {
             started: Instant::now(),
         })
     }
+}
 
-    /// Runs a command until it exits. The outer error means that the command could not be started or did not finish
-    /// in time. The inner error means that it exited unsuccessfully.
-    pub(super) fn run(&self, line: &CommandLine, timeout: Duration) -> anyhow::Result<anyhow::Result<()>> {
-        let mut program = self.start("commands", line, &Settings::new())?;
-        program.wait(timeout)?;
-        Ok(program.check())
-    }
+/// Starts a process that kills a process group once the runner has exited, even by SIGKILL. The signal for a parent's
+/// death reaches only the group's first process.
+fn watch(group: u32) -> anyhow::Result<Child> {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("read -r _; kill -s KILL -- -{group}")]).process_group(0);
+    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().context("running sh")
 }
 
 /// A process and its children, which are killed when this is dropped.
 pub(super) struct Program {
     child: Child,
+    /// See [`watch`]. It is killed when the group has ended.
+    watcher: Child,
     /// The ID of the program's process group. Set to `None` once all its processes have exited, because the kernel
     /// may then reuse the ID.
     group: Option<Pid>,
     log: PathBuf,
-    /// The length of the log before this process started.
-    output_start: usize,
+    /// The length of the log before a step started this program.
+    pub(super) output_start: usize,
     is_stopped: bool,
     is_killed: bool,
     is_paused: bool,
@@ -123,7 +127,10 @@ pub(super) enum Restart {
 impl Program {
     pub(super) fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         let status = self.child.try_wait()?;
-        self.group = self.group.filter(|group| status.is_none() || test_kill_process_group(*group).is_ok());
+        if status.is_some() && self.group.is_some_and(|group| test_kill_process_group(group).is_err()) {
+            self.group = None;
+            self.watcher.kill()?;
+        }
         Ok(status)
     }
 
@@ -190,7 +197,7 @@ impl Program {
         Ok(())
     }
 
-    pub(super) fn wait(&mut self, timeout: Duration) -> anyhow::Result<()> {
+    fn wait(&mut self, timeout: Duration) -> anyhow::Result<()> {
         Ok(wait::until(timeout, || {
             Ok(Probe::holds(self.status()?.is_some(), || "it is still running".into()))
         })?)
@@ -251,6 +258,7 @@ impl Drop for Program {
         self.signal(Signal::KILL);
         // Reap the child. Ignore the error, which occurs only if the child was already reaped.
         let _ = self.child.wait();
+        let _ = self.watcher.kill().and_then(|()| self.watcher.wait());
     }
 }
 

@@ -56,6 +56,7 @@ impl<'a> Session<'a> {
     pub(super) fn start_producer(&mut self, topic: &str) -> anyhow::Result<()> {
         let producer = self.producer(topic)?;
         ensure!(!self.producers.contains_key(topic), "it is already running");
+        ensure!(!self.injector.is_deleted(topic), "topic {topic} does not exist");
         ensure!(!self.written.contains_key(topic), "a checked producer starts only once");
         let options = LoadOptions::default().tombstones(producer.tombstones).unchecked(!producer.check);
         let started = self.context.load_with(self.cluster(), &producer.load, options);

@@ -72,7 +72,13 @@ impl Auditor {
             let mut state = self.state.lock();
             state.read_input()?;
             state.input.check_reached(&ends)?;
-            Ok(Probe::Ready(state.ledger.input_ends.clone()))
+            // The input may have lost its tail.
+            let read = state
+                .ledger
+                .input_ends
+                .iter()
+                .map(|(partition, end)| (*partition, state.input.position(*partition).min(*end)));
+            Ok(Probe::Ready(read.collect()))
         })?)
     }
 
@@ -100,6 +106,11 @@ impl Auditor {
             };
             format!("group {group} {progress}, and {} inputs have no output", state.ledger.counts.pending)
         }))
+    }
+
+    /// Reads what is new, before a step may remove it. Errors are left to the final check.
+    pub(crate) fn catch_up(&self) {
+        self.state.lock().poll();
     }
 
     /// The offsets up to which applications that have ended took the input before `goal`. Without a group, that is
@@ -131,7 +142,7 @@ impl Auditor {
         timeout: Duration,
     ) -> anyhow::Result<Counts> {
         let ends = self.offsets(&self.expectation.output, |offsets| offsets.end, timeout)?;
-        let state = wait::until(timeout, || {
+        let mut state = wait::until(timeout, || {
             let mut state = self.state.lock();
             state.read_output()?;
             state.output.check_reached(&ends)?;
@@ -141,14 +152,29 @@ impl Auditor {
         })?;
         state.sample();
 
-        let mut findings = state.ledger.findings(goal, processed);
-        let last = wait::until(timeout, || self.read_again(cluster, &state).map(Probe::Ready))?;
+        let last = wait::until(timeout, || self.read_again(cluster, &mut state).map(Probe::Ready))?;
+        let Expectation { input, output, .. } = &self.expectation;
+        ensure!(
+            state.input.skipped == 0,
+            "{} offsets of {input} were removed before they were read",
+            state.input.skipped
+        );
+        let mut findings = Vec::new();
+        let is_explained =
+            |(partition, start): (&i32, &i64)| removals.permit_start(*partition, *start, u64::MAX, last.at);
+        if !state.output.skipped_to.iter().all(is_explained) {
+            findings.push(format!(
+                "lost: {} offsets of {output} were removed before they were read",
+                state.output.skipped
+            ));
+        }
+        findings.extend(state.ledger.findings(goal, processed));
         findings.extend(state.ledger.output_reading.lost_in(&last, removals, &self.expectation.output));
         ensure!(findings.is_empty(), "{}", findings.join("\n"));
         Ok(state.ledger.counts)
     }
 
-    fn read_again(&self, cluster: &Cluster, state: &State) -> anyhow::Result<FinalReading> {
+    fn read_again(&self, cluster: &Cluster, state: &mut State) -> anyhow::Result<FinalReading> {
         let topic = &self.expectation.output;
         let all = self.operator.partition_offsets(topic)?;
         let offsets = |select: fn(&PartitionOffsets) -> i64| {
@@ -157,7 +183,12 @@ impl Auditor {
         let (starts, ends) = (offsets(|it| it.start), offsets(|it| it.end));
         let mut tail = Tail::new(cluster, topic, starts.clone());
         let mut reading = Reading::default();
-        tail.read(|record| reading.add(&record))?;
+        let now = state.recorder.clock().now();
+        tail.read(|record| {
+            reading.add(&record, now);
+            // After a truncation, the first read may have passed this offset before the record was written.
+            state.ledger.add_output(&record, now);
+        })?;
         tail.check_reached(&ends)?;
         let timestamp_ms = UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
         Ok(FinalReading { reading, starts, at: state.recorder.clock().now(), timestamp_ms })
@@ -190,7 +221,10 @@ impl State {
     }
 
     fn read_output(&mut self) -> anyhow::Result<()> {
-        self.output.read(|record| self.ledger.add_output(&record))
+        let clock = self.recorder.clock();
+        let result = self.output.read(|record| self.ledger.add_output(&record, clock.now()));
+        self.ledger.unread_outputs = self.output.skipped;
+        result
     }
 
     fn read_commits(&mut self) -> anyhow::Result<()> {

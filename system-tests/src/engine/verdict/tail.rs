@@ -22,12 +22,23 @@ pub(crate) struct Tail {
     brokers: Vec<(i32, SocketAddr)>,
     /// The next offset to read. A partition that is not listed starts at 0.
     positions: Offsets,
+    /// Where the log of each partition started when records had been removed from it before they were read.
+    pub(super) skipped_to: Offsets,
+    /// The number of offsets that were removed before they were read.
+    pub(super) skipped: u64,
 }
 
 impl Tail {
     pub(crate) fn new(cluster: &Cluster, topic: &str, positions: Offsets) -> Self {
         let brokers = cluster.nodes().iter().map(|node| (node.id, node.address)).collect();
-        Self { topic: topic.into(), operator: cluster.operator(), brokers, positions }
+        Self {
+            topic: topic.into(),
+            operator: cluster.operator(),
+            brokers,
+            positions,
+            skipped_to: Offsets::new(),
+            skipped: 0,
+        }
     }
 
     /// Passes each new record to `consume` once, up to the last stable offsets. If a fetch from one leader fails, the
@@ -59,7 +70,7 @@ impl Tail {
         Ok(())
     }
 
-    fn position(&self, partition: i32) -> i64 {
+    pub(super) fn position(&self, partition: i32) -> i64 {
         self.positions.get(&partition).copied().unwrap_or(0)
     }
 
@@ -89,7 +100,9 @@ impl Tail {
         let mut end = None;
         loop {
             let from = self.position(partition);
-            let fetched = self.fetch(connection, partition, from)?;
+            let Some(fetched) = self.fetch(connection, partition, from)? else {
+                return self.move_into_range(partition);
+            };
             let committed = Committed::read(&fetched, from, |record| {
                 Ok(Record {
                     partition: fetched.partition_index,
@@ -111,21 +124,33 @@ impl Tail {
         }
     }
 
+    /// Continues at the log's start or end, after records were deleted or lost. It fails, so that the read is repeated.
+    fn move_into_range(&mut self, partition: i32) -> anyhow::Result<()> {
+        let from = self.position(partition);
+        let all = self.operator.partition_offsets(&self.topic)?;
+        let offsets = all.get(&partition).context("it has no offsets")?;
+        if from < offsets.start {
+            self.skipped += offsets.start.abs_diff(from);
+            self.skipped_to.insert(partition, offsets.start);
+        }
+        self.positions.insert(partition, from.min(offsets.end).max(offsets.start));
+        bail!("offset {from} is out of range")
+    }
+
+    /// `None` if the offset is out of range.
     fn fetch(
         &self,
         connection: &mut Connection,
         partition: i32,
         offset: i64,
-    ) -> anyhow::Result<PartitionData> {
+    ) -> anyhow::Result<Option<PartitionData>> {
         let response = connection.fetch_committed(&self.topic, partition, offset)?;
 
         let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
         let fetched = partitions.next().context("the response has no partition")?;
         match ResponseError::try_from_code(fetched.error_code) {
-            None => Ok(fetched),
-            Some(ResponseError::OffsetOutOfRange) => {
-                bail!("offset {offset} is out of range, so records were deleted or lost before the check")
-            }
+            None => Ok(Some(fetched)),
+            Some(ResponseError::OffsetOutOfRange) => Ok(None),
             Some(error) => bail!("the leader responds with {error}"),
         }
     }

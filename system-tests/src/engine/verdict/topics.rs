@@ -70,6 +70,7 @@ impl TestContext {
                 record_bytes: load.record_bytes as u64,
                 final_reader: Some(FINAL_READER),
                 now: self.clock().now(),
+                ..Rules::default()
             };
             let mut findings = check::findings(&history, &rules);
             self.confirm_returned_keys(cluster, &history, &mut findings)?;

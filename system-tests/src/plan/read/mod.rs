@@ -138,8 +138,12 @@ fn plan(file: &Fields<'_>, path: &Path, step: StepReader) -> Result<Plan> {
     if let Some(directory) = path.parent().filter(|directory| !directory.as_os_str().is_empty()) {
         plan.directory = directory.into();
     }
-    if let Some(directory) = file.optional("working_directory", Field::text)? {
-        plan.directory.push(directory);
+    if let Some(field) = file.get("working_directory") {
+        plan.directory.push(field.text()?);
+        plan.working_directory = Some(field.text()?.into());
+        if !plan.directory.is_dir() {
+            return Err(field.invalid(format!("{} is no directory", plan.directory.display())));
+        }
     }
     let cluster = file.get("cluster");
     let broker = file.get("broker");
