@@ -98,11 +98,13 @@ impl PartitionView {
 
     /// Formats the partition's name and state for an error message.
     pub(crate) fn describe(&self, topic: &str) -> String {
+        format!("{topic}-{} has {}", self.partition, self.state())
+    }
+
+    /// Its leader, replicas and ISR, for messages.
+    pub(crate) fn state(&self) -> String {
         let leader = self.leader.map_or_else(|| "no leader".into(), |id| format!("leader {id}"));
-        format!(
-            "{topic}-{} has {leader}, replicas {:?} and ISR {:?}",
-            self.partition, self.replicas, self.in_sync
-        )
+        format!("{leader}, replicas {:?} and ISR {:?}", self.replicas, self.in_sync)
     }
 }
 

@@ -45,7 +45,11 @@ impl Session<'_> {
             }
             let unwanted =
                 partitions.iter().filter(|(_, partition)| !wanted(partition)).take(PARTITIONS_NAMED);
-            let unwanted: Vec<_> = unwanted.map(|(topic, partition)| partition.describe(topic)).collect();
+            let unwanted: Vec<_> = unwanted
+                .map(|(topic, partition)| {
+                    format!("{topic}-{} with {}", partition.partition, partition.state())
+                })
+                .collect();
             if !unwanted.is_empty() {
                 return Ok(Probe::NotYet(format!("node {} reports {}", broker.id, unwanted.join("; "))));
             }
