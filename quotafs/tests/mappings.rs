@@ -13,6 +13,8 @@ use quotafs::{MIB, QuotaDir};
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
+use crate::command_line::daemon::Fixture;
+
 const LENGTH: usize = MIB as usize;
 
 /// A sparse file whose mapping has been filled with ones.
@@ -120,6 +122,37 @@ fn the_earlier_of_two_mappings_gets_the_space() {
     let later = Stored::new(&disk.path().join("later")).unwrap();
     assert_eq!(later.sync().unwrap_err().raw_os_error(), Some(libc::ENOSPC));
     earlier.assert_survives(1);
+}
+
+#[test]
+fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
+    const LARGE: usize = 6 * LENGTH;
+    for name in ["other", "mapped"] {
+        let fixture = Fixture::new();
+        fixture.mount(&["--quota", "4MiB"]);
+        let other = File::create_new(fixture.mountpoint().join("other")).unwrap();
+        other.set_len((LENGTH + LARGE) as u64).unwrap();
+        other.read_exact_at(&mut [0], LENGTH as u64).unwrap();
+        let stored = Stored::new(&fixture.mountpoint().join("mapped")).unwrap();
+
+        let file = if name == "other" { &other } else { &stored.file };
+        file.set_len((LENGTH + LARGE) as u64).unwrap();
+        let access = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: the kernel chooses an address that nothing else uses.
+        let large =
+            unsafe { mmap(std::ptr::null_mut(), LARGE, access, MapFlags::SHARED, file, MIB) }.unwrap();
+        // SAFETY: the mapping is writable and has this length.
+        unsafe { large.cast::<u8>().write_bytes(2, LARGE) };
+
+        // The result of the sync is left open, because it covers the refused stores to the same file too.
+        let _ = stored.sync();
+        assert!(
+            std::fs::read(fixture.backing().join("mapped")).unwrap().starts_with(&vec![1; LENGTH]),
+            "{name}"
+        );
+        // SAFETY: nothing uses the mapping afterwards.
+        unsafe { munmap(large, LARGE) }.unwrap();
+    }
 }
 
 #[test]

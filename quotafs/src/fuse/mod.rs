@@ -76,7 +76,7 @@ struct Planned {
     plan: Option<Plan>,
     caching: Caching,
     observation: Option<Observation>,
-    /// The files whose mappings must be written back before the call takes space.
+    /// The files whose mappings must be written back before the call takes space or caches holes.
     mapped_at_risk: Vec<InodeId>,
 }
 
@@ -280,6 +280,13 @@ impl Server {
             let blocks = blocks_of(call.offset, call.length);
             planned.mapped_at_risk =
                 self.volume.mapped_files_at_risk(id, blocks, transfer == Transfer::Paging);
+        } else if call.operation == Operation::Read && transfer == Transfer::Paging {
+            // A page fault can hold its address space locked, and an eviction needs that lock to start threads.
+            let is_own = || crate::process::of_thread(call.thread) == Some(std::process::id());
+            let at_risk = self.volume.mapped_files_before_read(id, blocks_of(call.offset, call.length));
+            if !at_risk.is_empty() && !is_own() {
+                planned.mapped_at_risk = at_risk;
+            }
         }
         planned
     }

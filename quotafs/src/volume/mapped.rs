@@ -4,6 +4,7 @@
 //! by then another file may have taken the space. But a store to a hole needs the hole in the page cache, and the
 //! kernel reads it from the volume first. So the volume remembers the holes that it has given to the page cache. Before
 //! a call or a new limit can leave too little space for them, it has the kernel evict them, which writes the dirty ones.
+//! It does the same before it gives out more holes than there is space for, so that earlier stores get the space.
 
 use std::fmt;
 use std::ops::Range;
@@ -19,6 +20,10 @@ use crate::quota::{BLOCK_BYTES, Extents, blocks_of};
 /// The space that concurrent writes may take between the decision about one write and its allocation.
 const MARGIN_BLOCKS: u64 = (8 << 20) / BLOCK_BYTES;
 
+/// The number of reads of holes that evict nothing after one that did. An instruction can need two pages at once, and
+/// would never complete if the read of each, or its readahead, evicted the other.
+const READS_BETWEEN_EVICTIONS: u64 = 4;
+
 /// Makes the kernel write back and evict these blocks, in this order.
 type Evict = dyn Fn(Vec<(InodeId, Range<u64>)>) + Send + Sync;
 
@@ -29,6 +34,8 @@ pub(super) struct Mapped {
     /// The number of blocks in `files`, which a write reads without the lock.
     blocks: AtomicU64,
     last_age: AtomicU64,
+    /// How many of [`READS_BETWEEN_EVICTIONS`] are left.
+    exempt_reads: AtomicU64,
     evict: OnceLock<Box<Evict>>,
 }
 
@@ -134,10 +141,8 @@ impl Volume {
         if cached == 0 {
             return Vec::new();
         }
-        let wanted: u64 = self.blocks_to_allocate(id, blocks).iter().map(|run| run.end - run.start).sum();
-        let free_bytes =
-            self.inode(id).ok().and_then(|inode| self.tree.space(inode.account.quota()).free_bytes);
-        let Some(free) = free_bytes.map(|bytes| bytes / BLOCK_BYTES) else { return Vec::new() };
+        let wanted = self.count_to_allocate(id, blocks);
+        let Some(free) = self.free_blocks_for(id) else { return Vec::new() };
         // On a disk that is full already, a writeback would only lose data for which space may come back.
         let is_full = free == 0 && !self.is_settling();
         if wanted == 0 || is_full || free >= wanted + cached + MARGIN_BLOCKS {
@@ -149,6 +154,38 @@ impl Volume {
         // An eviction has already put its files in order.
         let age = self.mapped.files.lock().get(&id).filter(|file| file.evictions == 0).map(|file| file.age);
         age.map_or_else(Vec::new, |age| self.mapped.older_than(age))
+    }
+
+    /// The files that must be written back before the page cache gets this range of `id`, because stores to all cached
+    /// holes would no longer fit.
+    pub(crate) fn mapped_files_before_read(&self, id: InodeId, blocks: Range<u64>) -> Vec<InodeId> {
+        let cached = self.mapped.blocks.load(Ordering::Acquire);
+        if cached == 0 {
+            return Vec::new();
+        }
+        let wanted = self.count_to_allocate(id, blocks);
+        if wanted == 0 {
+            return Vec::new();
+        }
+        let exempt = &self.mapped.exempt_reads;
+        if exempt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+            return Vec::new();
+        }
+        // On a disk that is full already, a writeback would only lose data for which space may come back.
+        if self.free_blocks_for(id).is_none_or(|free| free == 0 || free >= cached + wanted) {
+            return Vec::new();
+        }
+        exempt.store(READS_BETWEEN_EVICTIONS, Ordering::Relaxed);
+        self.mapped.older_than(u64::MAX)
+    }
+
+    fn count_to_allocate(&self, id: InodeId, blocks: Range<u64>) -> u64 {
+        self.blocks_to_allocate(id, blocks).iter().map(|run| run.end - run.start).sum()
+    }
+
+    /// The free blocks of the file's quota, or `None` if nothing limits them.
+    fn free_blocks_for(&self, id: InodeId) -> Option<u64> {
+        Some(self.tree.space(self.inode(id).ok()?.account.quota()).free_bytes? / BLOCK_BYTES)
     }
 
     /// Writes back all stores to mappings that need space.

@@ -1,6 +1,6 @@
 //! Tests the `quotafs` command by running it as a script would.
 
-mod daemon;
+pub(crate) mod daemon;
 
 mod bad_input;
 mod control;
