@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -58,6 +59,12 @@ fn stat_fields(id: u32) -> Option<String> {
 /// A field from [`stat_fields`], by its number in proc_pid_stat(5).
 fn field(fields: &str, number: usize) -> Option<&str> {
     fields.split(' ').nth(number - 3)
+}
+
+/// The addresses of this process's command line.
+pub(crate) fn own_command_line() -> Option<Range<u64>> {
+    let stat = stat_fields(std::process::id())?;
+    Some(field(&stat, 48)?.parse().ok()?..field(&stat, 49)?.parse().ok()?)
 }
 
 /// The ids of all processes.

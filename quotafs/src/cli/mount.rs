@@ -14,10 +14,10 @@ use signal_hook::iterator::Signals;
 
 use super::disk::DiskOptions;
 use super::fault::warn_of_unfired;
-use super::{Failure, find_mount};
+use super::{Failure, find_mount, namespace};
 use crate::control::{Client, ClientError, Request, Server, Stop, mounted, socket_of};
 use crate::fault::{Faults, RuleStatus};
-use crate::mount::{detach, find_dead};
+use crate::mount::{detach_dead, find_dead, has_fusectl};
 use crate::volume::Volume;
 use crate::{Mount as Mounted, Size};
 
@@ -59,6 +59,9 @@ impl Mount {
         let disk = self.disk.check(false)?;
         if !self.detached {
             disk.warn_of_ineffective_rules(&[&mountpoint, &backing]);
+            if !rustix::process::geteuid().is_root() && !has_fusectl() {
+                namespace::warn_of_missing_fusectl();
+            }
         }
         if self.stay_off {
             disk.faults.stay_off();
@@ -253,7 +256,7 @@ pub(super) fn unmount(path: &Path, control: Option<&Path>, force: bool) -> Resul
 
     // Nothing answers on the control socket, so assume that the FUSE server has died. Its mount no longer works for
     // anyone, so it is safe to force the unmount.
-    detach(&found.mountpoint, true)
+    detach_dead(&found.mountpoint)
         .map_err(|error| anyhow!(describe_unmount_error(&found.mountpoint, &error)))?;
     match std::fs::remove_file(&socket) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.into()),

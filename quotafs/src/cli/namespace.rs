@@ -14,6 +14,8 @@ use rustix::mount::{MountPropagationFlags, mount_bind, mount_change};
 use rustix::process::{chdir, getegid, geteuid};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
+use crate::mount::{FUSECTL, has_fusectl};
+
 /// The `uid_map` and `gid_map` lines that map the caller's user and group to themselves.
 struct IdentityMaps(String, String);
 
@@ -42,15 +44,42 @@ impl IdentityMaps {
     }
 }
 
-/// Enters a new user and mount namespace if that is the only way to mount, because the process is not root and
-/// `fusermount3` is not setuid. Must be called before any thread is started.
+/// Enters a new user and mount namespace if the process is not root, and either `fusermount3` is not setuid or fusectl
+/// is not mounted. In its own namespace, the watchdog can abort the connection without fusectl. Must be called before
+/// any thread is started.
 pub(super) fn prepare_to_mount() {
-    if !geteuid().is_root()
-        && !fusermount().is_some_and(|helper| helper.uid() == 0 && helper.mode() & libc::S_ISUID != 0)
-        && let Err(errno) = IdentityMaps::new().enter()
-    {
+    if geteuid().is_root() {
+        return;
+    }
+    let has_helper =
+        fusermount().is_some_and(|helper| helper.uid() == 0 && helper.mode() & libc::S_ISUID != 0);
+    if has_helper && has_fusectl() {
+        return;
+    }
+    if has_helper && !can_enter() {
+        return warn_of_missing_fusectl();
+    }
+    if let Err(errno) = IdentityMaps::new().enter() {
         tracing::warn!(%errno, "mounting needs root, fusermount3 (package fuse3) or user namespaces");
     }
+}
+
+/// Tries the namespaces in a child. A security module can allow a user namespace and deny its privileges, and
+/// `fusermount3` no longer works in a process that has entered one.
+fn can_enter() -> bool {
+    let maps = IdentityMaps::new();
+    let mut probe = Command::new("/bin/sh");
+    probe.args(["-c", ":"]);
+    // SAFETY: `enter` only makes system calls, and neither allocates nor takes a lock.
+    unsafe { probe.pre_exec(move || Ok(maps.enter()?)) };
+    probe.status().is_ok_and(|status| status.success())
+}
+
+pub(super) fn warn_of_missing_fusectl() {
+    super::warn(format!(
+        "fusectl is not mounted, so killing quotafs during a hung call can leave processes that cannot be killed: \
+         as root, run `mount -t fusectl none {FUSECTL}`"
+    ));
 }
 
 /// Looks up `fusermount3` in `PATH` and returns its file metadata.

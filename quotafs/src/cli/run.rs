@@ -2,14 +2,14 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
-use rustix::process::{Pid, Signal, getpgrp, kill_process};
+use rustix::process::{Pid, Signal, getpgrp, getpid, getppid, kill_process, set_parent_process_death_signal};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -134,7 +134,16 @@ fn watch_sync_calls(command: &mut Command, disk: &CommandDisk) -> io::Result<Opt
     SyncCalls::watch(command, disk.mount.path(), sync).map(Some)
 }
 
+/// Starts the command. The kernel kills it if the calling thread ends first, as it does when quotafs is killed.
 fn start(command: &mut Command) -> Result<Child, Failure> {
+    let parent = getpid();
+    let end_with_parent = move || {
+        set_parent_process_death_signal(Some(Signal::KILL))?;
+        // The parent may have died before that call.
+        if getppid() == Some(parent) { Ok(()) } else { Err(rustix::io::Errno::SRCH.into()) }
+    };
+    // SAFETY: the closure only makes system calls, and neither allocates nor takes a lock.
+    unsafe { command.pre_exec(end_with_parent) };
     command.spawn().map_err(|error| {
         if error.raw_os_error() == Some(namespace::BIND_FAILED.raw_os_error()) {
             return Failure::Failed(anyhow::anyhow!("--over needs root, or unprivileged user namespaces"));

@@ -7,13 +7,16 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags, open, openat, statfs, statx};
+use rustix::fs::{AtFlags, CWD, FsWord, Mode, OFlags, StatxFlags, open, openat, statfs, statx};
 use rustix::io::Errno;
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, UnmountFlags, fsconfig_create, fsmount, fsopen, unmount,
 };
 
 use crate::control::{find, socket_of, with_short_path};
+
+/// The mount point of fusectl.
+pub(crate) const FUSECTL: &str = "/sys/fs/fuse/connections";
 
 /// Identifies a mount. All methods but [`of`](Self::of) and [`open_abort_file`](Self::open_abort_file) only make system
 /// calls, so they can be used after `fork`. None sends a FUSE request.
@@ -66,7 +69,7 @@ impl Connection {
             let root = fsmount(&context, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())?;
             openat(root, &name, flags, Mode::empty())
         };
-        open(format!("/sys/fs/fuse/connections/{name}"), flags, Mode::empty()).or_else(from_own_instance).ok()
+        open(format!("{FUSECTL}/{name}"), flags, Mode::empty()).or_else(from_own_instance).ok()
     }
 
     /// Fails all pending and future calls, and leaves the mount in place. Errors are ignored: the connection has
@@ -83,7 +86,7 @@ impl Connection {
 }
 
 /// Unmounts `path`. With `force` the unmount is lazy, so it also works on a busy or dead mount.
-pub(crate) fn detach(path: &Path, force: bool) -> io::Result<()> {
+pub(super) fn detach(path: &Path, force: bool) -> io::Result<()> {
     let flags = if force { UnmountFlags::DETACH } else { UnmountFlags::empty() } | UnmountFlags::NOFOLLOW;
     match unmount(path, flags) {
         // Unprivileged users must go through `fusermount3`.
@@ -107,8 +110,29 @@ pub(crate) fn find_dead(path: &Path) -> Option<PathBuf> {
     // Ask the control socket first, because a fault rule of a live mount can block `statfs` or fail it with any error.
     let is_served =
         with_short_path(&socket_of(&found.mountpoint), |socket| UnixStream::connect(socket)).is_ok();
-    if is_served || !matches!(statfs(&found.mountpoint), Err(Errno::NOTCONN | Errno::CONNABORTED)) {
+    if is_served || !is_aborted(&found.mountpoint) {
         return None;
     }
     Some(found.mountpoint)
+}
+
+/// Unmounts the dead mount at the resolved `mountpoint`, and the dead mounts that it has replaced.
+pub(crate) fn detach_dead(mountpoint: &Path) -> io::Result<()> {
+    loop {
+        detach(mountpoint, true)?;
+        let is_mounted = find(mountpoint)?.is_some_and(|found| found.mountpoint == mountpoint);
+        if !is_mounted || !is_aborted(mountpoint) {
+            return Ok(());
+        }
+    }
+}
+
+fn is_aborted(mountpoint: &Path) -> bool {
+    matches!(statfs(mountpoint), Err(Errno::NOTCONN | Errno::CONNABORTED))
+}
+
+/// Whether fusectl is mounted. Without it, a user who has mounted through `fusermount3` cannot abort the connection.
+pub(crate) fn has_fusectl() -> bool {
+    const FUSE_CTL_SUPER_MAGIC: FsWord = 0x6573_5543;
+    statfs(FUSECTL).is_ok_and(|found| found.f_type == FUSE_CTL_SUPER_MAGIC)
 }

@@ -1,13 +1,15 @@
 //! Mounts and unmounts a volume.
 
 mod connection;
+mod replace;
 pub(crate) mod watchdog;
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::time::Duration;
 
 use fuser::{BackgroundSession, MountOption, Session, SessionACL};
 
@@ -16,12 +18,15 @@ use crate::fault::Faults;
 use crate::fuse::{Kernel, Server, Turns};
 use crate::trace::Trace;
 use crate::volume::{CrashError, Volume};
-use connection::Connection;
-pub(crate) use connection::{detach, find_dead};
+use connection::{Connection, detach};
+pub(crate) use connection::{FUSECTL, detach_dead, find_dead, has_fusectl};
 use watchdog::{AfterDeath, Watchdog};
 
 /// The FUSE subtype: `/proc/mounts` shows the type as `fuse.quotafs`.
 pub(crate) const SUBTYPE: &str = "quotafs";
+
+/// How long a forced unmount lets the calls in progress complete, before it aborts the connection.
+const ABORT_DELAY: Duration = Duration::from_millis(500);
 
 /// The number of threads that read FUSE requests. Uses half of the CPUs, leaving the rest to the programs that use
 /// the mount. More threads would make each request slower, because the kernel wakes them in rotation. Blocking calls
@@ -41,6 +46,8 @@ pub struct Mount {
     kernel: Kernel,
     path: PathBuf,
     connection: Connection,
+    /// The dead mount that this one lies on.
+    replaced: Option<Connection>,
     abort_file: Option<OwnedFd>,
     session: Option<BackgroundSession>,
     // Fields are dropped in declaration order, and the watchdog must outlive the session.
@@ -51,7 +58,7 @@ impl Mount {
     /// Mounts a volume on an empty directory. `ended` is notified when it is unmounted for any reason.
     ///
     /// If this process dies, the mount stays in place and fails every call with `ENOTCONN`, so that no write lands in
-    /// the directory below it. `quotafs unmount` removes such a mount, and a new mount at `path` replaces it.
+    /// the directory below it. `quotafs unmount` removes such a mount, and root can replace it with a new mount.
     pub fn new(volume: Volume, faults: Faults, path: &Path, ended: Sender<()>) -> io::Result<Self> {
         Self::start(volume, faults, path, ended, AfterDeath::KeepMounted)
     }
@@ -69,10 +76,11 @@ impl Mount {
         ended: Sender<()>,
         after_death: AfterDeath,
     ) -> io::Result<Self> {
-        if let Some(dead) = find_dead(path) {
-            detach(&dead, true)?;
-        }
-        let mountpoint = std::fs::canonicalize(path)?;
+        let replaced = find_dead(path).map(|dead| Connection::of(&dead)).transpose()?;
+        let mountpoint = match &replaced {
+            Some(dead) => dead.path().to_owned(),
+            None => std::fs::canonicalize(path)?,
+        };
         for root in [mountpoint.clone(), std::path::absolute(path)?, std::path::absolute(volume.root())?] {
             faults.add_root(root);
         }
@@ -83,7 +91,13 @@ impl Mount {
         let turns = Arc::new(Turns::new(threads));
         let server = Server::new(faults.clone(), kernel.clone(), (threads, turns.clone()), ended);
 
-        let session = Session::new(server, path, &config(&volume, threads))?;
+        let config = config(&volume, threads);
+        let session = if replaced.is_some() {
+            let device = replace::mount_on_dead(volume.root(), &mountpoint, config.acl)?;
+            Session::from_fd(server, device, config.acl, config)?
+        } else {
+            Session::new(server, path, &config)?
+        };
         turns.connect(session.as_fd().try_clone_to_owned()?);
         let session = session.spawn()?;
         let connection = Connection::of(&mountpoint)?;
@@ -109,6 +123,7 @@ impl Mount {
             path: path.to_owned(),
             abort_file: connection.open_abort_file(),
             connection,
+            replaced,
             session: Some(session),
             _watchdog: watchdog,
         })
@@ -150,32 +165,72 @@ impl Mount {
     }
 
     /// Unmounts. Fails with `EBUSY` and changes nothing if the mount is in use, including by a call that
-    /// hangs on a fault. With `force`, hung calls are resumed and the mount is detached anyway.
+    /// hangs on a fault. With `force`, hung calls are resumed and the mount is detached anyway. Files that are still
+    /// open in it then fail every call.
     pub fn unmount(&mut self, force: bool) -> io::Result<()> {
         if !force {
             detach(&self.path, false)?;
         }
         self.faults.clear();
-        match self.session.take().map(BackgroundSession::umount_and_join) {
-            // A forced unmount ignores `EBUSY`. Processes that still use the mount are served until this value is
-            // dropped.
-            Some(Err(error)) if force && error.raw_os_error() == Some(libc::EBUSY) => Ok(()),
+        let Some(session) = self.session.take() else { return Ok(()) };
+        if self.replaced.is_none() {
+            self.end_session(session, force)?;
+        } else if force && self.abort_file.is_some() && self.connection.is_attached() {
+            // fuser does not unmount what it has not mounted, and waits for such a session without a timeout.
+            detach(self.connection.path(), true)?;
+            self.end_session(session, force)?;
+        }
+        self.detach_all()
+    }
+
+    /// Unmounts lazily, and waits for the session's end. Aborts the connection if the mount stays in use.
+    fn end_session(&self, session: BackgroundSession, force: bool) -> io::Result<()> {
+        let (running, ended) = channel::<()>();
+        let connection = &self.connection;
+        let abort_file = self.abort_file.as_ref().map(AsFd::as_fd);
+        let abort_if_late = move || {
+            if ended.recv_timeout(ABORT_DELAY) == Err(RecvTimeoutError::Timeout) {
+                connection.abort(abort_file);
+            }
+        };
+        let result = std::thread::scope(|scope| {
+            if force {
+                std::thread::Builder::new()
+                    .name("quotafs-abort".to_owned())
+                    .spawn_scoped(scope, abort_if_late)?;
+            }
+            let result = session.umount_and_join();
+            drop(running);
+            result
+        });
+        match result {
+            // Ignore `EBUSY`: the mount is detached, but there is no way to abort its connection.
+            Err(error) if force && error.raw_os_error() == Some(libc::EBUSY) => Ok(()),
             // Ignore `EINVAL`: `detach` has already unmounted, but fuser tries again if the kernel has not yet
             // closed the connection.
-            Some(Err(error)) if !force && error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
-            result => result.unwrap_or(Ok(())),
+            Err(error) if !force && error.raw_os_error() == Some(libc::EINVAL) => Ok(()),
+            result => result,
+        }
+    }
+
+    /// Aborts the connection, and removes what is left of this mount and of those that it has replaced.
+    fn detach_all(&self) -> io::Result<()> {
+        // Files may still be open, for example after a test panics. A pending request on such a file would keep this
+        // process from exiting.
+        self.connection.abort(self.abort_file.as_ref().map(AsFd::as_fd));
+        if self.connection.is_attached() {
+            detach(self.connection.path(), true)?;
+        }
+        match &self.replaced {
+            Some(dead) if dead.is_attached() => detach_dead(dead.path()),
+            _ => Ok(()),
         }
     }
 }
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // Abort the FUSE connection, because files may still be open, for example after a test panics. A pending
-        // request on such a file would keep this process from exiting.
-        self.connection.abort(self.abort_file.as_ref().map(AsFd::as_fd));
-        if self.connection.is_attached()
-            && let Err(error) = detach(self.connection.path(), true)
-        {
+        if let Err(error) = self.detach_all() {
             tracing::warn!(%error, path = %self.path.display(), "cannot unmount");
         }
         self.faults.clear();

@@ -5,6 +5,7 @@
 //! `/dev/fuse` open, so the kernel does not notice that the server is dead. Only another process can abort the
 //! connection.
 
+use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
@@ -12,12 +13,14 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Sender, channel};
 
+use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 
 use super::connection::Connection;
 
 const THREAD_NAME: &str = "quotafs-watch";
+const PROCESS_NAME: &CStr = c"fuse-watchdog";
 
 /// What becomes of the mount point after the server's death. Either way, a write to it fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,10 +95,15 @@ fn command(connection: Connection, after_death: AfterDeath) -> Command {
     // Use a separate process group, so that a signal to the FUSE server's group does not kill the watchdog.
     command.process_group(0);
 
+    let command_line = CommandLine::new();
     let watch = move || {
         block_signals();
-        // With the server's name, a command that kills the server by name would kill the watchdog too.
-        rustix::thread::set_name(c"fuse-watchdog")?;
+        // With the server's name or command line, a command that kills the server by either would kill the watchdog too.
+        if let Some(command_line) = &command_line {
+            // Ignore errors: the watchdog works with any command line.
+            let _ = command_line.install();
+        }
+        rustix::thread::set_name(PROCESS_NAME)?;
         // Close the inherited descriptors. They include the pipe on which the parent's `spawn` waits for the `exec`,
         // so this lets `spawn` return.
         close_descriptors(0)?;
@@ -115,6 +123,30 @@ fn command(connection: Connection, after_death: AfterDeath) -> Command {
     // SAFETY: the `watch` closure only makes system calls. It does not allocate or take locks.
     unsafe { command.pre_exec(watch) };
     command
+}
+
+/// The bytes that replace the command line which the watchdog inherits.
+struct CommandLine {
+    address: u64,
+    bytes: Vec<u8>,
+}
+
+impl CommandLine {
+    fn new() -> Option<Self> {
+        let addresses = crate::process::own_command_line()?;
+        let length = usize::try_from(addresses.end.checked_sub(addresses.start)?).ok()?;
+        let mut bytes = PROCESS_NAME.to_bytes().to_vec();
+        bytes.resize(length.checked_sub(1)?, 0);
+        // Without a final NUL, the kernel would show the environment too.
+        bytes.push(0);
+        Some(Self { address: addresses.start, bytes })
+    }
+
+    /// Overwrites the arguments of the calling process, which must not read them afterwards. Does not allocate.
+    fn install(&self) -> Result<usize, Errno> {
+        let memory = rustix::fs::open(c"/proc/self/mem", OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
+        rustix::io::pwrite(memory, &self.bytes, self.address)
+    }
 }
 
 /// Keeps a signal to all processes of a service or session from ending the watchdog before the server, and from

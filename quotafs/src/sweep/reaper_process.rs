@@ -2,15 +2,16 @@
 //! multithreaded parent and never calls `exec`, so this code must not allocate or take locks.
 
 use std::ffi::CStr;
-use std::io::{self, IoSliceMut, Read as _, Write as _};
+use std::io::{self, IoSliceMut, Read as _};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsRawFd as _, RawFd};
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Mode, OFlags, RawDir};
 use rustix::io::{Errno, retry_on_intr};
-use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{self as system, WaitOptions};
+use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendFlags, recvmsg, send};
+use rustix::process::{self as system, Pid, Signal, WaitOptions};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 
 /// Linux's upper limit on a command's arguments and environment, including a pointer to each string.
@@ -38,13 +39,15 @@ impl ReaperProcess {
         Self { socket, strings: Vec::with_capacity(REQUEST_BYTES_MAX), pointers }
     }
 
-    /// Serves requests until the socket closes, and then exits the process. Returns only if the initial setup fails.
+    /// Serves requests until the socket closes, and then kills all descendants and exits the process. Returns only if
+    /// the initial setup fails.
     pub(super) fn run(&mut self) -> io::Result<()> {
         system::set_child_subreaper(Some(system::getpid()))?;
         // Close the close-on-exec descriptors. They include the pipe on which the parent's `Command::spawn` waits for
         // an `exec`, so this lets `spawn` return.
         close_as_exec_would(self.socket.as_raw_fd())?;
         while self.serve().is_ok() {}
+        kill_descendants();
         // SAFETY: `_exit` ends this forked child without running any of the parent's exit handlers.
         unsafe { libc::_exit(0) }
     }
@@ -59,13 +62,25 @@ impl ReaperProcess {
             Err(errno) => return self.report(-errno.raw_os_error()),
         };
 
-        self.report(command)?;
-        while let Ok(exited) = retry_on_intr(|| system::wait(WaitOptions::empty())) {
-            if let Some((_, status)) = exited.filter(|(child, _)| child.as_raw_pid() == command) {
-                self.report(status.as_raw())?;
+        let reaped = self.report(command).and_then(|()| self.reap(command));
+        if reaped.is_err() {
+            // This needs no list of children, which not every kernel has. Ignore errors: the group may be empty.
+            let _ = Pid::from_raw(command).map(|group| system::kill_process_group(group, Signal::KILL));
+        }
+        reaped
+    }
+
+    /// Reaps children until none is left. Fails if the socket closes first, because the parent has died.
+    fn reap(&self, command: i32) -> io::Result<()> {
+        let exits = ChildExits::watch()?;
+        loop {
+            match system::wait(WaitOptions::NOHANG) {
+                Ok(Some((child, status))) if child.as_raw_pid() == command => self.report(status.as_raw())?,
+                Ok(Some(_)) => {}
+                Ok(None) => exits.wait(&self.socket)?,
+                Err(_) => return self.report(NO_DESCENDANTS),
             }
         }
-        self.report(NO_DESCENDANTS)
     }
 
     /// Reads a request, installs the attached descriptors as this process's stdin, stdout and stderr, and returns the
@@ -126,9 +141,80 @@ impl ReaperProcess {
         if errno == 0 { Ok(command) } else { Err(Errno::from_raw_os_error(errno)) }
     }
 
-    fn report(&mut self, number: i32) -> io::Result<()> {
-        self.socket.write_all(&number.to_ne_bytes())
+    fn report(&self, number: i32) -> io::Result<()> {
+        // `SIGPIPE` would end this process before it has killed its descendants.
+        retry_on_intr(|| send(&self.socket, &number.to_ne_bytes(), SendFlags::NOSIGNAL))?;
+        Ok(())
     }
+}
+
+/// Receives `SIGCHLD` through a descriptor. The signal is blocked only while this exists, so that no command inherits
+/// the mask.
+struct ChildExits {
+    descriptor: OwnedFd,
+    signals: libc::sigset_t,
+}
+
+impl ChildExits {
+    fn watch() -> io::Result<Self> {
+        let mut signals = MaybeUninit::uninit();
+        // SAFETY: the pointer is valid for writing a signal set.
+        unsafe { libc::sigemptyset(signals.as_mut_ptr()) };
+        // SAFETY: `sigemptyset` has initialized the set.
+        let mut signals = unsafe { signals.assume_init() };
+        // SAFETY: the pointer refers to an initialized set.
+        unsafe { libc::sigaddset(&raw mut signals, libc::SIGCHLD) };
+        // SAFETY: the pointer refers to an initialized set.
+        let descriptor = unsafe { libc::signalfd(-1, &raw const signals, libc::SFD_CLOEXEC) };
+        if descriptor < 0 {
+            return Err(io::Error::last_os_error());
+        }
+        // SAFETY: the set is initialized, and the old mask may be null.
+        unsafe { libc::sigprocmask(libc::SIG_BLOCK, &raw const signals, std::ptr::null_mut()) };
+        // SAFETY: `signalfd` has returned a new descriptor, which nothing else owns.
+        Ok(Self { descriptor: unsafe { OwnedFd::from_raw_fd(descriptor) }, signals })
+    }
+
+    /// Waits until a child has changed its state. Fails if the other end of `socket` is closed.
+    fn wait(&self, socket: &UnixStream) -> io::Result<()> {
+        // `poll` reports a hangup without being asked.
+        let mut sources =
+            [PollFd::new(socket, PollFlags::empty()), PollFd::new(&self.descriptor, PollFlags::IN)];
+        retry_on_intr(|| poll(&mut sources, None))?;
+        let [socket, _] = sources;
+        if !socket.revents().is_empty() {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        rustix::io::read(&self.descriptor, &mut [0; size_of::<libc::signalfd_siginfo>()])?;
+        Ok(())
+    }
+}
+
+impl Drop for ChildExits {
+    fn drop(&mut self) {
+        // SAFETY: the set is initialized, and the old mask may be null.
+        unsafe { libc::sigprocmask(libc::SIG_UNBLOCK, &raw const self.signals, std::ptr::null_mut()) };
+    }
+}
+
+/// Kills the children until none is left. The children of a killed process become children of this one.
+fn kill_descendants() {
+    while kill_children().is_ok_and(|killed| killed > 0) {
+        // Ignore errors, because the next list shows what is left.
+        let _ = system::wait(WaitOptions::empty());
+    }
+}
+
+/// Kills as many children as one read lists, and returns their number.
+fn kill_children() -> Result<usize, Errno> {
+    let list = rustix::fs::open(c"/proc/thread-self/children", OFlags::CLOEXEC, Mode::empty())?;
+    let mut buffer = [0; 4096];
+    let length = rustix::io::read(list, &mut buffer)?;
+    let text = buffer.get(..length).and_then(|bytes| str::from_utf8(bytes).ok()).ok_or(Errno::INVAL)?;
+    // A space follows each PID, so one without it was cut off.
+    let children =
+        text.split_inclusive(' ').filter_map(|id| Pid::from_raw(id.strip_suffix(' ')?.parse().ok()?));
+    Ok(children.filter(|child| system::kill_process(*child, Signal::KILL).is_ok()).count())
 }
 
 /// Closes every descriptor that has `FD_CLOEXEC` set, except `kept`. Descriptors without the flag stay open, so that

@@ -1,14 +1,16 @@
 //! Tests what happens when the process that serves a mount is killed.
 
 use std::os::unix::fs::FileExt;
-use std::process::Child;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::daemon::Fixture;
+use super::daemon::{Fixture, quotafs};
 
 #[test]
 fn synced_data_and_exact_accounting_survive_a_kill() {
@@ -55,12 +57,88 @@ fn writes_to_a_killed_mount_fail_until_a_new_mount_replaces_it() {
     let file = fixture.mountpoint().join("file");
     assert_eq!(std::fs::write(&file, "data").unwrap_err().raw_os_error(), Some(libc::ENOTCONN));
 
+    if !rustix::process::geteuid().is_root() {
+        let refused = quotafs([Path::new("mount"), &fixture.backing(), &fixture.mountpoint()]);
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("only root can replace"), "{refused:?}");
+        assert_eq!(std::fs::write(&file, "data").unwrap_err().raw_os_error(), Some(libc::ENOTCONN));
+        fixture.run("unmount", &[]);
+    }
     fixture.mount(&[]);
     std::fs::write(&file, "data").unwrap();
     assert!(fixture.backing().join("file").exists());
     fixture.run("unmount", &[]);
     assert!(!fixture.is_mounted());
     assert!(!file.exists());
+}
+
+#[test]
+fn no_write_lands_below_a_mount_while_it_is_replaced() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    for ends_with_kill in [false, true] {
+        let fixture = Fixture::new();
+        let mut serving = fixture.serve(&[]);
+        let file = Arc::new(fixture.mountpoint().join("file"));
+        let wanted = Arc::downgrade(&file);
+        let writer = std::thread::spawn(move || {
+            while let Some(file) = wanted.upgrade() {
+                let _ = std::fs::write(&*file, "data");
+            }
+        });
+        for _ in 0..3 {
+            serving.kill().unwrap();
+            serving.wait().unwrap();
+            serving = fixture.serve(&[]);
+        }
+        drop(file);
+        writer.join().unwrap();
+
+        if ends_with_kill {
+            serving.kill().unwrap();
+            serving.wait().unwrap();
+        }
+        fixture.run("unmount", &["--force"]);
+        assert!(!fixture.is_mounted());
+        assert_eq!(std::fs::read_dir(fixture.mountpoint()).unwrap().count(), 0);
+        serving.wait().unwrap();
+    }
+}
+
+#[test]
+fn the_commands_of_a_killed_run_or_sweep_end() {
+    let stays = r#"echo $$ > "$PIDS"; exec sleep 100"#;
+    let daemonizes = r#"setsid sleep 100 & echo $$ $! $PPID > "$PIDS"; wait"#;
+    for (arguments, script) in
+        [(&["run"][..], stays), (&["sweep", "--jobs", "1", "--check", "true"], daemonizes)]
+    {
+        let fixture = Fixture::new();
+        let pids = fixture.path().join("pids");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quotafs"));
+        command.args(arguments).args(["--", "sh", "-c", script]).stderr(Stdio::null());
+        let mut running = command.env("PIDS", &pids).env("TMPDIR", fixture.path()).spawn().unwrap();
+        until("the command runs", || std::fs::read(&pids).is_ok_and(|pids| pids.ends_with(b"\n")));
+        let watchdog = watchdog_of(&running);
+
+        running.kill().unwrap();
+        running.wait().unwrap();
+        for id in std::fs::read_to_string(&pids).unwrap().split_whitespace() {
+            let process = Pid::from_raw(id.parse().unwrap()).unwrap();
+            until("the command has ended", || !is_running(process));
+        }
+        until("the watchdog has ended", || !is_running(watchdog));
+    }
+}
+
+#[test]
+fn the_watchdog_has_a_command_line_of_its_own() {
+    let fixture = Fixture::new();
+    let mut serving = fixture.serve(&[]);
+    let command_line =
+        std::fs::read_to_string(format!("/proc/{}/cmdline", watchdog_of(&serving).as_raw_pid()));
+    assert_eq!(command_line.unwrap().trim_end_matches('\0'), "fuse-watchdog");
+    fixture.run("unmount", &[]);
+    serving.wait().unwrap();
 }
 
 #[test]
