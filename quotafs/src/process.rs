@@ -67,6 +67,12 @@ pub(crate) fn own_command_line() -> Option<Range<u64>> {
     Some(field(&stat, 48)?.parse().ok()?..field(&stat, 49)?.parse().ok()?)
 }
 
+/// The number of write system calls that a thread has completed. Needs `CONFIG_TASK_IO_ACCOUNTING`.
+pub(crate) fn completed_writes(thread: u32) -> Option<u64> {
+    let counters = std::fs::read_to_string(format!("/proc/{thread}/task/{thread}/io")).ok()?;
+    counters.lines().find_map(|line| line.strip_prefix("syscw:"))?.trim().parse().ok()
+}
+
 /// The ids of all processes.
 pub(crate) fn ids() -> impl Iterator<Item = u32> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();

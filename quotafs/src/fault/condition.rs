@@ -39,9 +39,13 @@ pub trait Subject {
     fn is_synchronous(&self) -> bool {
         false
     }
-    /// Whether writing this range of the file would allocate a block.
-    fn needs_space(&self, _offset: u64, _length: u64) -> bool {
-        false
+    /// The blocks that writing this range of the file would allocate, in order.
+    fn new_blocks(&self, _offset: u64, _length: u64) -> Vec<std::ops::Range<u64>> {
+        Vec::new()
+    }
+    /// The calling thread, if it is known.
+    fn thread(&self) -> Option<u32> {
+        None
     }
 }
 

@@ -15,6 +15,7 @@ mod unwritten;
 mod workers;
 
 use std::ffi::OsStr;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use crate::trace::Observation;
 use crate::volume::{InodeId, Result, Volume};
 pub(crate) use kernel::Kernel;
 use reply::SendReply;
+pub(crate) use sync_scope::is_in_write;
 pub(crate) use turns::Turns;
 use workers::Workers;
 
@@ -97,6 +99,7 @@ struct CallTarget<'a> {
     volume: &'a Volume,
     subjects: Subjects<'a>,
     transfer: Transfer,
+    thread: u32,
 }
 
 /// How a request moves data.
@@ -157,8 +160,12 @@ impl fault::Subject for CallTarget<'_> {
         self.transfer == Transfer::Synchronous
     }
 
-    fn needs_space(&self, offset: u64, length: u64) -> bool {
-        !self.volume.blocks_to_allocate(self.subjects.0.0, blocks_of(offset, length)).is_empty()
+    fn new_blocks(&self, offset: u64, length: u64) -> Vec<Range<u64>> {
+        self.volume.blocks_to_allocate(self.subjects.0.0, blocks_of(offset, length))
+    }
+
+    fn thread(&self) -> Option<u32> {
+        Some(self.thread)
     }
 }
 
@@ -261,7 +268,7 @@ impl Server {
     /// Determines which faults to inject into a call, and reports the call to observers such as traces.
     fn plan(&self, call: Call, subjects: Subjects<'_>, transfer: Transfer) -> Planned {
         let id = subjects.0.0;
-        let target = CallTarget { volume: &self.volume, subjects, transfer };
+        let target = CallTarget { volume: &self.volume, subjects, transfer, thread: call.thread };
         let (plan, caching) = self.faults.plan(&call, &target);
         let mut planned = Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new() };
         if self.kernel.observers.is_observed() {

@@ -38,6 +38,11 @@ pub(super) fn of_thread(thread: u32) -> Scope {
     system_call(thread).and_then(|call| parse(&call, maps)).unwrap_or(Scope::File)
 }
 
+/// Whether `thread` is known to be in a write system call.
+pub(crate) fn is_in_write(thread: u32) -> bool {
+    system_call(thread).and_then(|call| parse(&call, || None)) == Some(Scope::Written)
+}
+
 /// The content of `/proc/ID/syscall`: the call's number, and its arguments in hexadecimal.
 fn system_call(thread: u32) -> Option<String> {
     for _ in 0..READS_MAX {

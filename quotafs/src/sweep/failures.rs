@@ -83,7 +83,11 @@ impl<'a> Failures<'a> {
     pub(super) fn merged(self) -> Vec<(Failure, Point)> {
         let mut found = self.found.into_inner();
         for key in Vec::from_iter(found.keys().cloned()) {
-            let Some(root) = found.keys().find(|other| key.is_explained_by(other)).cloned() else { continue };
+            let rewrites = &self.recording.rewrites;
+            let is_covered =
+                found.get(&key).is_some_and(|sign| rewrites.is_covered(&sign.example.cause.path));
+            let root = found.keys().find(|other| key.is_explained_by(other, is_covered));
+            let Some(root) = root.cloned() else { continue };
             if let Some(sign) = found.remove(&key)
                 && let Some(root) = found.get_mut(&root)
             {

@@ -1,6 +1,6 @@
 //! Numbers a workload's filesystem calls, and injects one fault at the chosen call.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::point::{Fault, Observed, Point, adds_name};
+use super::point::{Fault, Observed, Point, SystemCall, adds_name};
 use crate::durability::Model;
 use crate::fault::{Aftermath, Call, Effect, ErrorNumber, Operation, Subject, When};
 use crate::mount::watchdog;
@@ -41,6 +41,8 @@ struct State {
     group: Option<Pid>,
     /// The files that each process has written since their last sync or close.
     unflushed: HashSet<(String, u32)>,
+    /// For each thread, the number of writes that it had completed at its last write request.
+    completed_writes: HashMap<u32, u64>,
 }
 
 /// The filesystem calls recorded during one run of the workload or the check.
@@ -103,7 +105,8 @@ impl Injector {
             file_bytes: 0,
             output_bytes: self.output_bytes(),
             is_sync_of_all: true,
-            needs_space: false,
+            new_blocks: Vec::new(),
+            system_call: None,
             is_paging: false,
             is_synchronous: false,
         };
@@ -118,6 +121,20 @@ impl Injector {
 
     fn output_bytes(&self) -> u64 {
         self.output.metadata().map_or(0, |output| output.len())
+    }
+
+    /// Identifies the system call that has made a write request. FUSE does not tell, and the kernel splits a `writev`
+    /// into parts of any length.
+    fn system_call(&self, subject: &dyn Subject) -> Option<SystemCall> {
+        let thread = subject.thread()?;
+        let earlier_writes = crate::process::completed_writes(thread)?;
+        let is_repeated =
+            self.state.lock().completed_writes.insert(thread, earlier_writes) == Some(earlier_writes);
+        // Asynchronous writes are not counted, so different ones have the same number.
+        if is_repeated && !crate::fuse::is_in_write(thread) {
+            return None;
+        }
+        Some(SystemCall { thread, earlier_writes })
     }
 
     /// Assigns the call its sequence number, records it, and returns the effects to inject.
@@ -206,7 +223,10 @@ impl Observer for Injector {
     fn before(&self, operation: &mut Traced, subject: &dyn Subject) -> Vec<(Effect, When)> {
         let changes_data = operation.operation.changes() && operation.operation.has_range();
         let file = if changes_data { subject.file() } else { None };
-        let needs_space = changes_data && subject.needs_space(operation.offset, operation.length);
+        let new_blocks =
+            if changes_data { subject.new_blocks(operation.offset, operation.length) } else { Vec::new() };
+        let is_direct_write = operation.operation == Operation::Write && !subject.is_paging();
+        let system_call = if is_direct_write { self.system_call(subject) } else { None };
         let mut state = self.state.lock();
         if !state.follow_writes(operation) {
             return Vec::new();
@@ -220,7 +240,8 @@ impl Observer for Injector {
             file_bytes: file.map_or(0, |(_, bytes)| bytes),
             output_bytes: self.output_bytes(),
             is_sync_of_all: false,
-            needs_space,
+            new_blocks,
+            system_call,
             is_paging: subject.is_paging(),
             is_synchronous: subject.is_synchronous(),
         };

@@ -80,7 +80,7 @@ impl Fault {
             Self::TornWrite => call.torn_length(model).is_some(),
             Self::ShortWrite => call.short_length().is_some(),
             Self::Close => false,
-            Self::SpaceReturns => call.needs_space && !call.is_paging,
+            Self::SpaceReturns => !call.new_blocks.is_empty() && !call.is_paging,
             Self::FsyncFull => matches!(operation, Fsync | Fdatasync),
         }
     }
@@ -98,6 +98,14 @@ impl fmt::Display for Fault {
     }
 }
 
+/// Identifies a write system call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SystemCall {
+    pub(super) thread: u32,
+    /// The number of writes that the thread has completed before it.
+    pub(super) earlier_writes: u64,
+}
+
 /// A recorded filesystem call that the workload made.
 #[derive(Debug, Clone)]
 pub(super) struct Observed {
@@ -108,8 +116,10 @@ pub(super) struct Observed {
     pub(super) output_bytes: u64,
     /// Whether the call is `sync(2)` or `syncfs(2)`. Traces show both as a directory sync with the path `*`.
     pub(super) is_sync_of_all: bool,
-    /// Whether the call allocates a block.
-    pub(super) needs_space: bool,
+    /// The blocks that the call allocates, in order.
+    pub(super) new_blocks: Vec<Range<u64>>,
+    /// The system call that a write is a part of, if that is known.
+    pub(super) system_call: Option<SystemCall>,
     /// Whether the call comes from the page cache, such as the writeback of a mapping.
     pub(super) is_paging: bool,
     /// Whether the call is a write that is durable when it returns.
@@ -145,27 +155,36 @@ impl Observed {
         }
     }
 
-    /// Whether this call and `earlier` look like parts of one long write, which the kernel has split. A part is up to a
-    /// page shorter than the limit if the caller's buffer is not aligned.
+    /// Whether this call and `earlier` are parts of one write, which the kernel has split.
     pub(super) fn continues(&self, earlier: &Self) -> bool {
         let (this, other) = (&self.traced, &earlier.traced);
-        matches!(this.operation, Operation::Write | Operation::CopyFileRange)
+        let is_adjacent = matches!(this.operation, Operation::Write | Operation::CopyFileRange)
             && (this.operation, this.process, &this.path) == (other.operation, other.process, &other.path)
-            && this.offset == earlier.end()
-            && earlier.end() - other.offset > u64::from(WRITE_BYTES_MAX) - BLOCK_BYTES
+            && this.offset == earlier.end();
+        if !is_adjacent {
+            return false;
+        }
+        match (self.system_call, earlier.system_call) {
+            (Some(this), Some(other)) => this == other,
+            // Guess from the length. A part is up to a page shorter than the limit if the buffer is not aligned.
+            _ => earlier.end() - other.offset > u64::from(WRITE_BYTES_MAX) - BLOCK_BYTES,
+        }
     }
 
     /// Returns how many bytes of this write succeed if the disk fills up partway through: enough to fill about half
     /// of the blocks that it would allocate. Returns `None` unless the call is a write that needs at least two new
     /// blocks.
     pub(super) fn short_length(&self) -> Option<u64> {
-        let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
+        let Traced { operation: Operation::Write, offset, .. } = self.traced else { return None };
         if self.is_paging {
             return None;
         }
-        let first_new = self.file_bytes.div_ceil(BLOCK_BYTES).max(offset / BLOCK_BYTES);
-        let new_blocks = (offset + length).div_ceil(BLOCK_BYTES).saturating_sub(first_new);
-        (new_blocks > 1).then(|| (first_new + new_blocks / 2) * BLOCK_BYTES - offset)
+        let mut new_blocks = self.new_blocks.iter().cloned().flatten();
+        let count = new_blocks.clone().count();
+        if count < 2 {
+            return None;
+        }
+        new_blocks.nth(count / 2).map(|first_refused| first_refused * BLOCK_BYTES - offset)
     }
 
     /// Returns how many bytes of this write reach the disk if a power loss tears it. An overwrite is cut at a sector

@@ -1,6 +1,7 @@
 //! Tests that a report has one cause for each mistake.
 
 use std::fs::File;
+use std::io::{IoSlice, Write};
 use std::os::unix::fs::FileExt;
 
 use quotafs::durability::Model;
@@ -76,6 +77,48 @@ fn one_write_is_not_told_to_sync_between_its_parts() {
             .setup(shell(&format!(": > log; yes | head -c {bytes} > record")));
         assert_causes(sweep.faults([Fault::PowerLoss]), &[TORN]);
     }
+}
+
+#[test]
+fn a_vectored_write_is_not_told_to_sync_between_its_parts() {
+    let workload = Step::function(|disk| {
+        let mut log = File::options().write(true).open(disk.path().join("log"))?;
+        // The kernel sends at most 256 buffers in one call.
+        assert_eq!(log.write_vectored(&[IoSlice::new(&[1; 64]); 600]).unwrap_or(38400), 38400);
+        Ok(log.sync_all()?)
+    });
+    let check = Step::function(|disk| {
+        let log = std::fs::read(disk.path().join("log"))?;
+        if log[38399] == 0 || log.starts_with(&[1; 38400]) { Ok(()) } else { Err("damaged".into()) }
+    });
+    let sweep = Sweep::new(workload, check).setup(shell("head -c 100000 /dev/zero > log"));
+    assert_causes(sweep.faults([Fault::PowerLoss]), &[TORN]);
+}
+
+#[test]
+fn writes_that_cover_a_file_are_a_rewrite_unless_a_sync_between_them_would_help() {
+    let sweep = |check: &str| {
+        Sweep::new(
+            shell("yes | dd of=db bs=4096 count=2 iflag=fullblock conv=notrunc,fsync status=none"),
+            shell(check),
+        )
+        .setup(shell("head -c 8192 /dev/zero | tee old > db; yes | head -c 8192 > new"))
+    };
+    assert_causes(sweep("cmp db old || cmp db new"), &["/db: overwritten in place"]);
+    // Here the second block is the commit mark of the first.
+    assert_causes(
+        sweep("cmp -i 4096 db old || cmp -n 4096 db new"),
+        &["/db: unsynced changes reached the disk out of order: a sync between them is missing"],
+    );
+}
+
+#[test]
+fn a_preallocated_log_of_large_records_is_not_a_rewrite() {
+    let append = "dd if=record of=log bs=1100000 seek=$n conv=notrunc,fsync status=none";
+    let check = "cmp -n 1100000 log /dev/zero || cmp -n 1100000 log record";
+    let sweep = Sweep::new(shell(&format!("for n in 0 1; do {append}; done")), shell(check))
+        .setup(shell("head -c 2200000 /dev/zero > log; yes | head -c 1100000 > record"));
+    assert_causes(sweep.faults([Fault::PowerLoss]), &[TORN]);
 }
 
 #[test]

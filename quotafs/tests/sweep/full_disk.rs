@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
+use std::os::unix::fs::FileExt;
 
 use quotafs::sweep::{Fault, Step, Sweep};
 
@@ -70,4 +71,31 @@ fn a_sync_that_is_repeated_only_after_enospc_is_caught() {
     );
     assert_passes(save(false).faults([Fault::Fsync]));
     assert_passes(save(true));
+}
+
+#[test]
+fn an_ignored_short_count_is_one_cause_in_a_hole_and_in_an_append() {
+    const BYTES: usize = 20480;
+    for setup in ["truncate -s 40960 log", ": > log"] {
+        let workload = Step::function(|disk| {
+            let log = File::options().write(true).open(disk.path().join("log"))?;
+            for record in 0..2 {
+                let _count = log.write_at(&[1; BYTES], record * BYTES as u64)?;
+                disk.print("saved")?;
+            }
+            Ok(())
+        });
+        let check = Step::function(|disk| {
+            let saved = vec![1; disk.output()?.lines().count() * BYTES];
+            if std::fs::read(disk.path().join("log"))?.starts_with(&saved) {
+                Ok(())
+            } else {
+                Err("lost".into())
+            }
+        });
+        assert_causes(
+            Sweep::new(workload, check).setup(shell(setup)).faults([Fault::ShortWrite]),
+            &["/log: a short count from write went unreported: the workload exited with 0"],
+        );
+    }
 }

@@ -36,9 +36,20 @@ pub(in crate::sweep) enum Mistake {
 }
 
 impl Mistake {
+    /// Whether the check failed because only a part of some writes reached the disk.
+    pub(super) fn is_partial_update(&self) -> bool {
+        match self {
+            Self::ReorderedOrTorn | Self::TornWrite | Self::Reordered => true,
+            Self::NotAtomic(operation) => operation == "write",
+            _ => false,
+        }
+    }
+
     /// Whether this mistake is only another sign of `other`, if a sweep finds both in one file.
     pub(in crate::sweep) fn is_explained_by(&self, other: &Self) -> bool {
         match self {
+            // The disk stays full after a short write, so the workload stops at its next one.
+            Self::FailedCall(operation) if *other == Self::ShortCountIgnored => operation == "write",
             // A workload that stops at an error leaves the same state as one that loses its power there.
             Self::FailedCall(_) | Self::FailedSync => matches!(
                 other,

@@ -59,10 +59,13 @@ impl Cause {
         }
     }
 
-    pub(super) fn is_explained_by(&self, other: &Self) -> bool {
+    /// `is_covered` says that one update covers the file with several writes.
+    pub(super) fn is_explained_by(&self, other: &Self, is_covered: bool) -> bool {
+        let is_part_of_rewrite =
+            is_covered && other.mistake == Mistake::OverwrittenInPlace && self.mistake.is_partial_update();
         self.path == other.path
             && self.is_in_recovery == other.is_in_recovery
-            && self.mistake.is_explained_by(&other.mistake)
+            && (is_part_of_rewrite || self.mistake.is_explained_by(&other.mistake))
     }
 }
 

@@ -157,7 +157,8 @@ fn not_atomic(history: &History, has_acknowledgements: bool, rewrites: &Rewrites
 
     // A complete rewrite is not the mistake, if the update goes on in another file.
     let goes_on_in_file = history.hit().is_some_and(|next| next.traced.path == last.traced.path);
-    let is_rewriting = is_emptied(last) || goes_on_in_file && rewrites.include(&history.calls, &last.traced);
+    let is_rewriting =
+        is_emptied(last) || goes_on_in_file && rewrites.include_invalid(&history.calls, &last.traced);
     let mistake = match last.traced.operation {
         _ if is_rewriting => Mistake::OverwrittenInPlace,
         Operation::Unlink => Mistake::RemovedFirst,
