@@ -28,10 +28,11 @@ impl Coverage {
     /// A line with the number of runs of each feature.
     pub(crate) fn faults(&self) -> String {
         let counts = self.0.iter().filter(|((row, column), _)| row == column);
-        format!(
-            "runs with each fault: {}",
-            Vec::from_iter(counts.map(|((fault, _), runs)| format!("{fault} {runs}"))).join(", ")
-        )
+        let counts = Vec::from_iter(counts.map(|((fault, _), runs)| format!("{fault} {runs}")));
+        if counts.is_empty() {
+            return "no run had a fault".to_owned();
+        }
+        format!("runs with each fault: {}", counts.join(", "))
     }
 
     fn pairs(&self) -> usize {
