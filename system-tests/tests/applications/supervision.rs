@@ -47,7 +47,7 @@ fn an_application_that_fails_at_every_start_fails_the_scenario() {
 }
 
 const NOT_FENCED: &str = include_str!("../../examples/applications/not-fenced.toml");
-const SOAK: &str = "soak test.toml --only application-pause --seed 5 --runs 1 --events 2 --no-shrink";
+const SOAK: &str = "soak test.toml --only application-pause --seed 5 --runs 1 --events 3 --no-shrink";
 
 #[test]
 #[ignore = "long"]

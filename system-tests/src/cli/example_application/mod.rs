@@ -46,7 +46,7 @@ enum Bug {
     CommitBeforeProcessing,
     RetryWithoutIdempotence,
     IgnoreDeliveryErrors,
-    /// With transactions: commits offsets without its membership in the group.
+    /// With transactions: commits without its membership in the group, even after its session has expired.
     NotFenced,
 }
 

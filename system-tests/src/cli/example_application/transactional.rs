@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::mem::ManuallyDrop;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -16,28 +17,37 @@ use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, Producer as _};
 use rdkafka::{ClientContext, Message as _, Offset, TopicPartitionList};
 
-use super::{
-    Arguments, BATCH_RECORDS, Bug, Failures, INPUT, Invoice, NAME, POLL_TIMEOUT, REQUEST_TIMEOUT, send,
-};
+use super::{Arguments, Bug, Failures, INPUT, Invoice, NAME, POLL_TIMEOUT, REQUEST_TIMEOUT, send};
 use crate::wait::{self, TIMEOUT};
 
 /// How long a transaction may take before the process exits. librdkafka can block beyond its own timeouts.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a batch collects orders. A paused member therefore nearly always has some that it has not written.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(3);
+const MAX_BATCH_RECORDS: usize = 1000;
 
 enum Change {
     Revoked,
     Assigned(ConsumerGroupMetadata),
 }
 
-/// The latest change of the assignment, until the main loop takes it.
+/// What has happened to the assignment, until the main loop takes it.
 #[derive(Default)]
-struct Assignments(Mutex<Option<Change>>);
+struct Assignments {
+    latest: Mutex<Option<Change>>,
+    /// The session has expired, so another member may have the partitions already.
+    was_lost: AtomicBool,
+}
 
 impl ClientContext for Assignments {}
 
 impl ConsumerContext for Assignments {
+    fn pre_rebalance(&self, consumer: &BaseConsumer<Self>, _: &Rebalance<'_>) {
+        self.was_lost.fetch_or(consumer.assignment_lost(), Ordering::Relaxed);
+    }
+
     fn post_rebalance(&self, consumer: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
-        *self.0.lock() = match rebalance {
+        *self.latest.lock() = match rebalance {
             Rebalance::Assign(_) => consumer.group_metadata().map(Change::Assigned),
             _ => Some(Change::Revoked),
         };
@@ -49,6 +59,14 @@ impl ConsumerContext for Assignments {
 struct Batch {
     invoices: Vec<Invoice>,
     offsets: BTreeMap<i32, Range<i64>>,
+    started: Option<Instant>,
+}
+
+impl Batch {
+    fn is_due(&self) -> bool {
+        self.invoices.len() >= MAX_BATCH_RECORDS
+            || self.started.is_some_and(|started| started.elapsed() >= COMMIT_INTERVAL)
+    }
 }
 
 impl Arguments {
@@ -76,7 +94,11 @@ impl Arguments {
         let mut is_assigned = false;
         while !wait::is_interrupted() {
             let polled = consumer.poll(POLL_TIMEOUT);
-            if let Some(change) = consumer.context().0.lock().take() {
+            let was_lost = consumer.context().was_lost.swap(false, Ordering::Relaxed);
+            if was_lost && self.bug == Some(Bug::NotFenced) && !batch.invoices.is_empty() {
+                exit_if_blocked(|| commit(&producer, &std::mem::take(&mut batch), &membership))?;
+            }
+            if let Some(change) = consumer.context().latest.lock().take() {
                 // The next assignment starts at the committed offsets.
                 batch = Batch::default();
                 is_assigned = matches!(change, Change::Assigned(_));
@@ -87,11 +109,12 @@ impl Arguments {
                 }
             }
             if is_assigned && let Some(Ok(order)) = &polled {
+                batch.started.get_or_insert_with(Instant::now);
                 batch.invoices.push(Invoice::new(order)?);
                 let offset = order.offset();
                 batch.offsets.entry(order.partition()).or_insert(offset..offset).end = offset + 1;
             }
-            if batch.invoices.len() >= BATCH_RECORDS || (polled.is_none() && !batch.invoices.is_empty()) {
+            if batch.is_due() {
                 let batch = std::mem::take(&mut batch);
                 is_assigned = exit_if_blocked(|| match commit(&producer, &batch, &membership) {
                     Err(error) if requires_abort(&error) => {
