@@ -232,6 +232,8 @@ mod tests {
 
         let script = format!("readlink /proc/$$/fd/{}", inherited.as_raw_fd());
         assert_eq!(output_of(&reaper, &shell(&script)).unwrap(), "/dev/zero\n");
-        assert!(!fs::exists(format!("/proc/{}/fd/{}", reaper.process.id(), private.as_raw_fd())).unwrap());
+        // The subreaper may use the number again, for a descriptor of its own.
+        let file = fs::read_link(format!("/proc/{}/fd/{}", reaper.process.id(), private.as_raw_fd()));
+        assert_ne!(file.ok().as_deref(), Some(Path::new("/dev/zero")));
     }
 }
