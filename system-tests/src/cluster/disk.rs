@@ -314,9 +314,14 @@ impl Disk {
 
     /// Runs a shell script on the disk and returns its trimmed output.
     pub(crate) fn output(&self, script: &str) -> anyhow::Result<String> {
+        Ok(self.run_checked(self.script_command(script))?.trim().to_owned())
+    }
+
+    /// The command that runs a shell script in the disk's root directory.
+    pub(super) fn script_command(&self, script: &str) -> Command {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("cd \"$1\" || exit\n{script}"), "sh"]).arg(self.path());
-        Ok(self.run_checked(shell)?.trim().to_owned())
+        shell
     }
 
     /// Fills all free space with one large file, as if another program had used up the disk.

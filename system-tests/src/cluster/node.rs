@@ -294,15 +294,12 @@ impl Node {
     /// started, at the timeout or when the run is interrupted.
     pub(crate) fn run_on(&self, disk: &Disk, script: &str, timeout: Duration) -> anyhow::Result<()> {
         ensure!(!disk.hangs(), "{} hangs", disk.name);
-        let mut command = Command::new("sh");
-        command.args(["-c", &format!("cd \"$1\" || exit\n{script}"), "sh"]).arg(disk.path());
         let log = self.log.with_file_name("script.log");
         std::fs::write(&log, "").with_context(|| format!("writing {}", log.display()))?;
-        let process = self.host.start(command, &log)?;
-        let ended = wait::until(timeout, || {
+        let process = self.host.start(disk.script_command(script), &log)?;
+        let status = wait::until(timeout, || {
             Ok(process.ended().map_or(Probe::NotYet("it is still running".into()), Probe::Ready))
-        });
-        let status = ended?;
+        })?;
         let output = String::from_utf8_lossy(&std::fs::read(&log)?).into_owned();
         ensure!(
             status.success(),

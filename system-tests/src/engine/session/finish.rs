@@ -68,7 +68,7 @@ impl Session<'_> {
     /// if the faults could destroy every copy.
     pub(super) fn declare_faults(&self) {
         let cluster = self.cluster();
-        let performed = Plan { steps: self.performed.clone(), ..self.plan.clone() };
+        let performed = self.plan_so_far();
         cluster.operator().journal().declare(Change::DeclareClockSkew(clock_skew(&performed)));
         if may_lose_commits(&performed) {
             self.context.may_lose(cluster, OFFSETS_TOPIC);

@@ -116,8 +116,12 @@ impl<'a> Session<'a> {
 
     /// Runs the step with these keys, which are written as in an inline table of a scenario file.
     pub(crate) fn step(&mut self, keys: &str) -> anyhow::Result<()> {
-        let so_far = Plan { steps: self.performed.clone(), ..self.plan.clone() };
-        self.run_step(&plan::parse_step(keys, &so_far)?)
+        self.run_step(&plan::parse_step(keys, &self.plan_so_far())?)
+    }
+
+    /// The plan, with the steps performed so far in place of its own.
+    fn plan_so_far(&self) -> Plan {
+        Plan { steps: self.performed.clone(), ..self.plan.clone() }
     }
 
     /// Runs each line of `lines` as a [`Self::step`].
