@@ -3,6 +3,9 @@
 //! [`Server`] has one method per request type. Each method only builds a [`Call`] and selects the volume operation to
 //! run, and the `reply` module sends the result. Every request goes through `Server::plan`, which decides the faults
 //! to inject.
+//!
+//! Kernel passthrough is not used, because no quota or fault could apply to such an open file. Nor is `FOPEN_NOFLUSH`,
+//! because a fault on `close` would miss the files that were open before its rule.
 
 mod damage;
 mod kernel;

@@ -1,8 +1,10 @@
 //! Tests every kind of damage on every kind of file in a log or metadata directory. Each combination runs on a
 //! single-node cluster and on one node of a three-node cluster.
 //!
-//! A single node must serve every record or report an explicit error. A three-node cluster must lose nothing. See
-//! docs/testing/system-tests.md. The tests named `long_…` run every combination, and the others a sample.
+//! A single node must serve every record or report an explicit error. A three-node cluster must lose nothing.
+//! The tests named `long_…` run every combination, and the others a sample.
+//!
+//! `DAMAGE_CELLS` selects cells by comma-separated substrings, such as `middle.log:zeroed,txnindex`.
 
 mod damage;
 mod files;
