@@ -2,8 +2,21 @@
 //! its ballast file.
 //!
 //! Each kind of write is refused below its own free space threshold, so less important writes cannot starve more
-//! important ones. The last eighth of the reserve is kept for deleting data. The storage crate's README explains why
-//! less important writes can never block an operation that frees space.
+//! important ones. The last eighth of the reserve is kept for deleting data.
+//!
+//! No write can block an operation that frees space. Each use can take only space that all later ones can take too:
+//!
+//! 1. Catching up, which frees nothing.
+//! 2. Coordinators' records, which free nothing and wait for their copies in 4.
+//! 3. Decisions, markers, tombstones and share snapshots, which let 5 or 6 remove records once 4 has committed them.
+//! 4. Followers' copies of 2 and 3.
+//! 5. Compaction, splitting and repair. A step is not begun unless it frees more than its indexes and snapshots take.
+//! 6. Deletion and retention, which need no space to truncate a file.
+//!
+//! Use 6 waits for nothing. Use 5 passes open transactions in the internal topics, which hold all that 2 to 4 have
+//! written, and elsewhere waits only for the markers of 3. So only live records can use up the reserve, and on one
+//! broker they leave room for 3. Across brokers, that assumes that a follower has at most 1/16 of the ballast less free
+//! than its leader. Otherwise copies of 2 can take the room of 4, and only 6 ends that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
