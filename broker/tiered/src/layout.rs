@@ -1,4 +1,11 @@
-//! The names of the objects, format version 1. `docs/reference/remote-format.md` describes it.
+//! The names of the objects, format version 1. `docs/reference/remote-format.md` shows the tree.
+//!
+//! A segment has the offsets from `BASE` up to but not including `END`, each written with 20 digits. `UPLOAD` is the
+//! leader epoch during the upload, `_`, and 32 random hexadecimal digits. Cluster and topic ids are in Kafka's base64.
+//!
+//! An upload writes its `uploads/` entry, the data and the manifest, and then removes the entry. Each part of the data
+//! is one object, because an unfinished multipart upload could not be found and deleted. No object but `start` is ever
+//! rewritten, so replicas need no lock.
 
 use std::fmt;
 

@@ -3,6 +3,11 @@
 //!
 //! Raft's rule, the highest last epoch, is not safe on its own. A leader here commits the records of earlier epochs
 //! without writing one of its own, so a stale replica can end in a higher epoch than a committed record that it lacks.
+//!
+//! No committed record is lost while fewer than `min.insync.replicas` replicas lose data. At least that many had all
+//! of them when the ISR became too small, and they are in the ELR or the last known ELR. A crash loses only the end of
+//! a log, so each of those logs is a prefix of the committed records or contains them all, and one contains them all.
+//! Epochs only rise along a log, so no prefix ranks above that one.
 
 use std::cmp::Reverse;
 

@@ -1,5 +1,21 @@
-//! The byte layout of the quorum's files and RPCs, without I/O. `docs/reference/quorum-format.md` specifies
-//! it.
+//! The byte layout of the quorum's files and RPCs, without I/O. `docs/reference/quorum-format.md` lists the files.
+//!
+//! Records are postcard encodings of the types in this module. Each file of a pair has this little-endian layout:
+//!
+//! ```text
+//! 0     header   "plimsol1", generation (u64), value length (u64), CRC-32C of these and the value (u64)
+//! 512   mark     "plimsol2", generation (u64), synced bytes of entries (u64), CRC-32C (u64)
+//! 1024  witness  an unsynced copy of the log's mark in the vote files, and the reverse
+//! 4096  value    the vote, the id of the last purged entry, or the snapshot
+//! then  entries  length (u32), CRC-32C of the previous CRC and the entry (u32), entry; the generation seeds the chain
+//! ```
+//!
+//! Version 1 has no marks, witnesses or vote floor. A version digit above 2 is an error. `quorum-checkpoint` has three
+//! lines: `0`, the last applied index, and their CRC-32C. It is not synced, and is ignored if it is damaged.
+//!
+//! RPCs use API key 10000 in Kafka's framing. API version `n` carries format version `n + 1`, negotiated for each
+//! connection by ApiVersions. A request starts with the receiver's node id, directory id and cluster id. An empty
+//! response is a refusal. A connection begins with a claim of the sender's ids, by API key 10040, if the peer has it.
 
 pub(super) mod frames;
 pub(super) mod pair;
