@@ -58,7 +58,8 @@ impl Removals {
         Self { deleted_below: starts, ..Self::default() }
     }
 
-    /// The removals allowed in internal topics, which are compacted and whose coordinators delete old records.
+    /// The removals allowed in a topic that a coordinator or an application has created. It may be compacted, and its
+    /// owner may delete old records.
     pub(crate) fn internal(partitions: impl Iterator<Item = i32>) -> Self {
         let starts = partitions.map(|partition| (partition, i64::MAX)).collect();
         Self { is_compacted: true, tombstone_ms: Some(0), ..Self::below(starts) }

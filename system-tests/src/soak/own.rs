@@ -54,7 +54,13 @@ impl OwnScenario {
         let own =
             plan.topics.iter().flat_map(|topic| &topic.replicas).map(|ids| u8::try_from(ids.len()).ok());
         let replicas = own.chain(internal).flatten().fold(plan.cluster.nodes.min(3), u8::min);
-        Setup { shape: plan.cluster, replicas, features: BTreeSet::new() }
+        let changes = plan.steps.iter().filter_map(|step| match &step.task {
+            Task::Do(Action::ConfigureBrokers(settings)) => Some(settings),
+            _ => None,
+        });
+        let minimums = changes.chain([&plan.broker]).filter_map(|it| it.get("min.insync.replicas"));
+        let min_isr = minimums.filter_map(|value| value.trim().parse().ok()).fold(1, u8::max);
+        Setup { shape: plan.cluster, replicas, min_isr, features: BTreeSet::new() }
     }
 
     /// Whether the cluster keeps every record through this kind of fault, whatever its topics' settings are.
@@ -79,6 +85,11 @@ impl OwnScenario {
     fn keeps_running(&self, application: &Application) -> bool {
         let last = self.0.steps.iter().rev().find_map(|step| match &step.task {
             Task::Application(action, name) if *name == application.name => Some(*action),
+            Task::Wait(Condition::Finished(name)) | Task::Expect(Condition::Finished(name), _)
+                if *name == application.name =>
+            {
+                Some(ApplicationAction::Stop)
+            }
             _ => None,
         });
         !application.wait_for_exit

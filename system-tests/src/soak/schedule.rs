@@ -297,7 +297,7 @@ impl Scheduler<'_> {
         }
         let change = setting("log.cleaner.backoff.ms", &(1000 + self.outages).to_string());
         self.steps.push(Action::ConfigureBrokers(change).into());
-        if self.setup.replicas == 3 && !self.state.space.is_any_full() {
+        if self.setup.replicas == 3 && self.setup.min_isr < 3 && !self.state.space.is_any_full() {
             if self.has_orders {
                 self.wait(Condition::Progress(ORDERS.into(), 10));
             }

@@ -58,6 +58,8 @@ pub(super) struct Setup {
     pub(super) shape: ClusterShape,
     /// The replication factor of every topic, the internal ones included.
     pub(super) replicas: u8,
+    /// The brokers' `min.insync.replicas`.
+    pub(super) min_isr: u8,
     pub(super) features: BTreeSet<Feature>,
 }
 
@@ -97,7 +99,7 @@ impl Setup {
             draw(group, 0.25);
         }
         features.extend((!separate_controller).then_some(F::CombinedControllers));
-        Self { shape, replicas, features }
+        Self { shape, replicas, min_isr: replicas.min(2), features }
     }
 
     pub(super) fn has(&self, feature: Feature) -> bool {
@@ -130,7 +132,7 @@ impl Setup {
         for key in
             ["min.insync.replicas", "transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"]
         {
-            plan.broker.insert(key.into(), self.replicas.min(2).to_string());
+            plan.broker.insert(key.into(), self.min_isr.to_string());
         }
 
         for name in self.checked_topics() {

@@ -154,3 +154,39 @@ fn a_users_scenario_keeps_its_steps_and_gets_faults_of_every_tolerated_kind() {
         Feature::all().filter(|it| OwnScenario::tolerates(*it) || *it >= Feature::ApplicationPause);
     assert_eq!(features, expected.collect());
 }
+
+/// The steps that 50 seeds add to a user's scenario.
+fn steps_drawn_for(text: &str) -> Vec<Task> {
+    let plan = parse_strictly(text, Path::new("own.toml")).unwrap();
+    let own_steps = plan.steps.len();
+    let selection = Selection { own: Some(OwnScenario::new(plan).unwrap()), ..Selection::default() };
+    let plans = (0..50).map(|seed| selection.plan("own", &selection.draw(seed, EVENTS).unwrap()));
+    plans.flat_map(|plan| plan.steps.into_iter().skip(own_steps)).map(|step| step.task).collect()
+}
+
+#[test]
+fn an_application_that_has_finished_gets_no_signal() {
+    let steps = steps_drawn_for(
+        "topic = [{ name = 'a' }]\nstep = [{ wait = 'finished', application = 'job' }]\n\
+         application = [{ name = 'shop', command = 'true' }, { name = 'job', command = 'true' }]",
+    );
+    let is_signalled =
+        |wanted: &str| steps.iter().any(|task| matches!(task, Task::Application(_, name) if name == wanted));
+    assert!(is_signalled("shop") && !is_signalled("job"));
+}
+
+#[test]
+fn commits_are_not_demanded_below_the_users_min_insync_replicas() {
+    let checks_with = |settings: &str| {
+        let steps = steps_drawn_for(&format!(
+            "topic = [{{ name = 'a' }}]\nproducer = [{{ topic = 'a' }}]\n{settings}"
+        ));
+        let is_check =
+            |task: &&Task| matches!(task, Task::Wait(Condition::Commits { topic, .. }) if topic == "idle");
+        steps.iter().filter(is_check).count()
+    };
+    let step =
+        |count: u8| format!("step = [{{ do = 'configure-brokers', config.min.insync.replicas = {count} }}]");
+    assert!(checks_with("broker.min.insync.replicas = 3") < checks_with("broker.min.insync.replicas = 2"));
+    assert!(checks_with(&step(3)) < checks_with(&step(2)));
+}

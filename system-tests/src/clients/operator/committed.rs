@@ -41,6 +41,8 @@ impl Connection {
 pub(crate) struct Committed<T> {
     pub(crate) records: Vec<T>,
     pub(crate) next_offset: i64,
+    /// The number of offsets before `next_offset` that have no record, not even a marker or an aborted one.
+    pub(crate) gaps: u64,
     /// The size of all batches, including markers and aborted ones.
     pub(super) bytes: u64,
 }
@@ -56,7 +58,8 @@ impl<T> Committed<T> {
         let mut upcoming: Vec<_> = fetched.aborted_transactions.iter().flatten().collect();
         upcoming.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
         let mut aborting = HashSet::new();
-        let mut committed = Self { records: Vec::new(), next_offset: from, bytes: 0 };
+        let mut committed = Self { records: Vec::new(), next_offset: from, gaps: 0, bytes: 0 };
+        let mut present = 0;
 
         for batch in batches(fetched.records.as_deref().unwrap_or_default()) {
             let batch = batch?;
@@ -67,6 +70,7 @@ impl<T> Committed<T> {
             }
 
             let records = batch.records()?;
+            present += records.iter().filter(|record| record.offset >= from).count() as u64;
             if batch.is_control() && records.iter().any(|marker| marker.key == Some(ABORT_MARKER)) {
                 aborting.remove(&batch.producer_id);
             }
@@ -77,6 +81,7 @@ impl<T> Committed<T> {
                 committed.records.push(convert(record)?);
             }
         }
+        committed.gaps = committed.next_offset.abs_diff(from).saturating_sub(present);
         Ok(committed)
     }
 }
@@ -127,6 +132,13 @@ mod tests {
 
         let committed = Committed::read(&fetched, 0, |record| Ok(record.offset)).unwrap();
         assert_eq!(committed.records, [0, 2, 4]);
-        assert_eq!(committed.next_offset, 5);
+        assert_eq!((committed.next_offset, committed.gaps), (5, 0));
+    }
+
+    #[test]
+    fn offsets_that_compaction_has_removed_are_counted() {
+        let records = [batch(1, -1, 0), batch(4, 7, MARKER), batch(7, -1, 0)].concat();
+        let fetched = PartitionData::default().with_records(Some(records.into()));
+        assert_eq!(Committed::read(&fetched, 2, |_| Ok(())).unwrap().gaps, 4);
     }
 }

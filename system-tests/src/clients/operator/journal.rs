@@ -73,6 +73,14 @@ impl Journal {
         result
     }
 
+    /// Whether the scenario itself has asked for the topic's creation.
+    pub(crate) fn has_created(&self, topic: &str) -> bool {
+        self.0
+            .lock()
+            .iter()
+            .any(|entry| matches!(&entry.change, Change::CreateTopic(name, _) if name == topic))
+    }
+
     pub(crate) fn entries(&self) -> Vec<Entry> {
         self.0.lock().clone()
     }

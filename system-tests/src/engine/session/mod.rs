@@ -4,6 +4,7 @@ mod applications;
 mod conditions;
 mod expectations;
 mod finish;
+mod output;
 mod partitions;
 mod program;
 mod workloads;

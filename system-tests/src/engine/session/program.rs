@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
@@ -11,6 +12,7 @@ use rustix::process::{
     Pid, Signal, kill_process_group, set_parent_process_death_signal, test_kill_process_group,
 };
 
+use super::output::Output;
 use crate::cluster::tail;
 use crate::plan::CommandLine;
 use crate::plan::action::Settings;
@@ -51,8 +53,9 @@ impl Launcher {
         let directory = self.outputs.join(name);
         fs::create_dir_all(&directory).with_context(|| format!("creating {}", directory.display()))?;
         let log = directory.join("output.log");
-        let output = File::options().create(true).append(true).open(&log)?;
-        let output_start = usize::try_from(output.metadata()?.len())?;
+        let file = File::options().create(true).append(true).open(&log)?;
+        let output_start = usize::try_from(file.metadata()?.len())?;
+        let (output, writer) = Output::start(file)?;
         let working_directory = std::path::absolute(&self.working_directory)?;
         let mut command = Command::new(if program.contains('/') {
             working_directory.join(program)
@@ -63,13 +66,13 @@ impl Launcher {
             .args(arguments)
             .current_dir(working_directory)
             .env(BOOTSTRAP_VARIABLE, &self.bootstrap)
-            // Python buffers what it prints to a file, so a step could not wait for it.
+            // Python buffers what it prints to a pipe, so a step could not wait for it.
             .env("PYTHONUNBUFFERED", "1")
             .envs(std::env::current_exe().map(|runner| (RUNNER_VARIABLE, runner)))
             .envs(environment.iter().map(|(key, value)| (key, fill(value))))
             .stdin(Stdio::null())
-            .stdout(output.try_clone()?)
-            .stderr(output)
+            .stdout(writer.try_clone()?)
+            .stderr(writer)
             .process_group(0);
         // SAFETY: between fork and exec only a system call is made, nothing is allocated or locked.
         unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?)) };
@@ -79,6 +82,7 @@ impl Launcher {
             watcher,
             group: Some(Pid::from_child(&child)),
             child,
+            output,
             log,
             output_start,
             is_stopped: false,
@@ -106,6 +110,7 @@ pub(super) struct Program {
     /// The ID of the program's process group. Set to `None` once all its processes have exited, because the kernel
     /// may then reuse the ID.
     group: Option<Pid>,
+    output: Arc<Output>,
     log: PathBuf,
     /// The length of the log before a step started this program.
     pub(super) output_start: usize,
@@ -127,6 +132,8 @@ pub(super) enum Restart {
 impl Program {
     pub(super) fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         let status = self.child.try_wait()?;
+        // A program that is started next writes to the same log.
+        self.output.flush()?;
         if status.is_some() && self.group.is_some_and(|group| test_kill_process_group(group).is_err()) {
             self.group = None;
             self.watcher.kill()?;
@@ -179,6 +186,7 @@ impl Program {
     }
 
     pub(super) fn output(&self) -> anyhow::Result<String> {
+        self.output.flush()?;
         read_from(&self.log, self.output_start)
     }
 
@@ -258,6 +266,7 @@ impl Drop for Program {
         self.signal(Signal::KILL);
         // Reap the child. Ignore the error, which occurs only if the child was already reaped.
         let _ = self.child.wait();
+        let _ = self.output.flush();
         let _ = self.watcher.kill().and_then(|()| self.watcher.wait());
     }
 }

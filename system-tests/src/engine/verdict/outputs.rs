@@ -168,6 +168,9 @@ impl Auditor {
                 state.output.skipped
             ));
         }
+        if !removals.is_compacted {
+            state.ledger.unread_outputs = state.output.skipped;
+        }
         findings.extend(state.ledger.findings(goal, processed));
         findings.extend(state.ledger.output_reading.lost_in(&last, removals, &self.expectation.output));
         ensure!(findings.is_empty(), "{}", findings.join("\n"));
@@ -223,7 +226,7 @@ impl State {
     fn read_output(&mut self) -> anyhow::Result<()> {
         let clock = self.recorder.clock();
         let result = self.output.read(|record| self.ledger.add_output(&record, clock.now()));
-        self.ledger.unread_outputs = self.output.skipped;
+        self.ledger.unread_outputs = self.output.skipped + self.output.gaps;
         result
     }
 

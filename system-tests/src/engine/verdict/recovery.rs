@@ -64,10 +64,10 @@ impl TestContext {
         partitions: &[Partition],
     ) -> anyhow::Result<()> {
         let Some(Partition { topic, .. }) = partitions.first() else { return Ok(()) };
-        let removals = if is_internal(topic) {
-            Removals::internal(partitions.iter().map(|partition| partition.view.partition))
-        } else {
+        let removals = if readers.operator.journal().has_created(topic) && !is_internal(topic) {
             self.removals(cluster, topic)
+        } else {
+            Removals::internal(partitions.iter().map(|partition| partition.view.partition))
         };
 
         let mut findings = Vec::new();

@@ -26,6 +26,8 @@ pub(crate) struct Tail {
     pub(super) skipped_to: Offsets,
     /// The number of offsets that were removed before they were read.
     pub(super) skipped: u64,
+    /// The number of offsets within the log that had no record when they were read, as after compaction.
+    pub(super) gaps: u64,
 }
 
 impl Tail {
@@ -38,6 +40,7 @@ impl Tail {
             positions,
             skipped_to: Offsets::new(),
             skipped: 0,
+            gaps: 0,
         }
     }
 
@@ -114,6 +117,7 @@ impl Tail {
                 })
             })?;
             let next = committed.next_offset;
+            self.gaps += committed.gaps;
             committed.records.into_iter().for_each(&mut *consume);
             self.positions.insert(partition, next);
 
