@@ -15,7 +15,7 @@ use wire::messages::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use super::peers::Peers;
+use super::peers::{Peers, until};
 use super::shard::Shard;
 use crate::join::join_all;
 use crate::lifecycle::Metadata;
@@ -62,34 +62,54 @@ async fn write_markers(
 ) {
     let mut missing = ending.partitions.clone();
     let mut backoff = Backoff::up_to(BACKOFF_MAX);
-    let mut has_timed_out = false;
+    let mut slow_leaders = BTreeSet::new();
     loop {
         let leaders = by_leader(&mut missing, &metadata.borrow());
+        let began = Instant::now();
         let requests = leaders.into_iter().map(async |(leader, partitions)| {
             let request = WriteTxnMarkersRequest { markers: vec![marker(ending, epoch, &partitions)] };
-            let response = if has_timed_out {
-                peers.retry(leader, request).await
-            } else {
-                peers.write_to(leader, partitions, request).await
-            };
-            match response {
-                Ok(response) => marked(&response),
-                Err(error) => {
-                    tracing::debug!(%leader, %error, "cannot send transaction markers to a broker");
-                    Vec::new()
+            let call = async {
+                if slow_leaders.contains(&leader) {
+                    peers.retry(leader, request).await
+                } else {
+                    peers.write_to(leader, partitions.clone(), request).await
                 }
-            }
+            };
+            let has_moved =
+                |metadata: &Metadata| partitions.iter().any(|it| leader_of(it, metadata) != Some(leader));
+            let done = tokio::select! {
+                biased;
+                response = call => match response {
+                    Ok(response) => marked(&response),
+                    Err(error) => {
+                        tracing::debug!(%leader, %error, "cannot send transaction markers to a broker");
+                        Vec::new()
+                    }
+                },
+                () = until(metadata, has_moved) => Vec::new(),
+            };
+            (leader, done, began.elapsed())
         });
-        let began = Instant::now();
-        for partition in join_all(requests).await.into_iter().flatten() {
-            missing.remove(&partition);
+        let attempts = join_all(requests).await;
+
+        slow_leaders.clear();
+        for (leader, done, elapsed) in attempts {
+            for partition in done {
+                missing.remove(&partition);
+            }
+            if elapsed >= SLOW_ATTEMPT {
+                slow_leaders.insert(leader);
+            }
         }
         if missing.is_empty() {
             return;
         }
-        has_timed_out = began.elapsed() >= SLOW_ATTEMPT;
         backoff.wait().await;
     }
+}
+
+fn leader_of(name: &TopicPartition, metadata: &Metadata) -> Option<BrokerId> {
+    metadata.image.topic(name.topic.as_str())?.partitions.get(&name.partition)?.leader
 }
 
 /// Groups the partitions by their current leader, and removes deleted ones, which need no marker.
@@ -141,4 +161,45 @@ fn marked(response: &WriteTxnMarkersResponse) -> Vec<TopicPartition> {
     });
     done.map(|(topic, partition)| TopicPartition::new(topic.name.as_str(), partition.partition_index))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use coordinator::journal::Producer;
+    use futures::FutureExt as _;
+    use wire::ids::{ProducerEpoch, ProducerId, TopicId};
+    use wire::records::metadata::{MetadataRecord, PartitionChangeRecord, PartitionRecord, TopicRecord};
+
+    use super::super::peers::tests::SilentBrokers;
+    use super::*;
+
+    #[tokio::test]
+    async fn markers_that_wait_for_a_silent_leader_go_to_the_next_one() {
+        let brokers = SilentBrokers::start();
+        let topic_id = TopicId::random();
+        brokers.apply(MetadataRecord::Topic(TopicRecord { name: "t".into(), topic_id }));
+        let partition =
+            PartitionRecord { partition_id: 0, topic_id, leader: BrokerId(1), ..Default::default() };
+        brokers.apply(MetadataRecord::Partition(partition));
+        let ending = Ending {
+            transactional_id: "a".into(),
+            producer: Producer { id: ProducerId(1), epoch: ProducerEpoch(0) },
+            is_of_next_epoch: false,
+            decision: Decision::Commit,
+            partitions: [TopicPartition::new("t", 0)].into(),
+        };
+        let metadata = brokers.metadata.subscribe();
+        let writing = (0..100).map(|_| write_markers(&ending, LeaderEpoch(0), &brokers.peers, &metadata));
+        let mut writing = Box::pin(join_all(writing));
+        assert!(writing.as_mut().now_or_never().is_none());
+
+        let change =
+            PartitionChangeRecord { partition_id: 0, topic_id, leader: BrokerId(2), ..Default::default() };
+        brokers.apply(MetadataRecord::PartitionChange(change));
+        tokio::select! {
+            _ = &mut writing => unreachable!("no broker responds"),
+            () = brokers.until_dialled(2) => {}
+            () = tokio::time::sleep(Duration::from_secs(8)) => panic!("the markers wait for a timeout"),
+        }
+    }
 }

@@ -16,7 +16,7 @@ use wire::ids::{BrokerId, TopicPartition};
 use crate::lifecycle::{BrokerConnection, Lifecycle, Metadata};
 use crate::network::Connector;
 
-/// The connect and request timeout.
+/// The timeout of a call, including its wait for a connection.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of connections to one broker, not counting the connection for retries.
@@ -29,6 +29,8 @@ const ALIKE_CALLS_MAX: usize = 8;
 pub(super) enum PeerError {
     #[error("broker {0} is not in the cluster")]
     Unknown(BrokerId),
+    #[error("broker {0} was fenced or has restarted")]
+    Gone(BrokerId),
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error(transparent)]
@@ -137,8 +139,24 @@ impl Peers {
         broker: BrokerId,
         request: R,
     ) -> Result<R::Response, PeerError> {
-        let client = self.connected(connection, broker).await?;
-        Ok(tokio::time::timeout(TIMEOUT, client.call(request)).await??)
+        // A broker that is fenced already may still serve, as when its disks are full.
+        let (epoch, was_fenced) = {
+            let metadata = self.metadata.borrow();
+            let known = metadata.image.broker(broker).ok_or(PeerError::Unknown(broker))?;
+            (known.epoch, known.fenced)
+        };
+        let is_gone = |metadata: &Metadata| {
+            metadata.image.broker(broker).is_none_or(|it| it.epoch != epoch || (it.fenced && !was_fenced))
+        };
+        let call = async {
+            let client = self.connected(connection, broker).await?;
+            Ok::<_, PeerError>(client.call(request).await?)
+        };
+        tokio::select! {
+            biased;
+            response = tokio::time::timeout(TIMEOUT, call) => response?,
+            () = until(&self.metadata, is_gone) => Err(PeerError::Gone(broker)),
+        }
     }
 
     async fn connected(&self, connection: &Connection, broker: BrokerId) -> Result<Arc<Client>, PeerError> {
@@ -153,11 +171,84 @@ impl Peers {
     }
 }
 
+/// Waits until the metadata meets a condition.
+pub(super) async fn until(metadata: &watch::Receiver<Metadata>, holds: impl FnMut(&Metadata) -> bool) {
+    let is_stopping = metadata.clone().wait_for(holds).await.is_err();
+    if is_stopping {
+        std::future::pending::<()>().await;
+    }
+}
+
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::net::TcpListener;
+
     use futures::FutureExt as _;
+    use kafka_protocol::messages::ApiVersionsRequest;
+    use wire::records::metadata::{Endpoint, FenceBrokerRecord, MetadataRecord, RegisterBrokerRecord};
 
     use super::*;
+
+    /// The brokers 1 and 2, which accept connections and never respond.
+    pub(in crate::coordinators) struct SilentBrokers {
+        pub(in crate::coordinators) peers: Peers,
+        pub(in crate::coordinators) metadata: watch::Sender<Metadata>,
+        listeners: [TcpListener; 2],
+    }
+
+    impl SilentBrokers {
+        pub(in crate::coordinators) fn start() -> Self {
+            let (metadata, receiver) = watch::channel(Metadata::default());
+            let peers = Peers {
+                listener: "PLAINTEXT".to_owned(),
+                client_id: String::new(),
+                connector: Connector::default(),
+                metadata: receiver,
+                pools: Mutex::default(),
+                partition_limits: PartitionLimits::default(),
+            };
+            let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+            let brokers = Self { peers, metadata, listeners };
+            for (id, listener) in (1..).zip(&brokers.listeners) {
+                listener.set_nonblocking(true).unwrap();
+                let port = listener.local_addr().unwrap().port();
+                let endpoint = Endpoint {
+                    name: "PLAINTEXT".into(),
+                    host: "127.0.0.1".into(),
+                    port,
+                    ..Default::default()
+                };
+                brokers.apply(MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+                    broker_id: BrokerId(id),
+                    end_points: vec![endpoint],
+                    fenced: false,
+                    ..Default::default()
+                }));
+            }
+            brokers
+        }
+
+        pub(in crate::coordinators) fn apply(&self, record: MetadataRecord) {
+            self.metadata.send_modify(|metadata| Arc::make_mut(&mut metadata.image).apply(record));
+        }
+
+        pub(in crate::coordinators) async fn until_dialled(&self, id: usize) {
+            let listener = tokio::net::TcpListener::from_std(self.listeners[id - 1].try_clone().unwrap());
+            listener.unwrap().accept().await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn calls_end_when_their_broker_is_fenced() {
+        let brokers = SilentBrokers::start();
+        let calls = (0..20).map(|_| brokers.peers.retry(BrokerId(1), ApiVersionsRequest::default()));
+        let mut calls = Box::pin(futures::future::join_all(calls));
+        assert!(calls.as_mut().now_or_never().is_none());
+
+        brokers
+            .apply(MetadataRecord::FenceBroker(FenceBrokerRecord { id: BrokerId(1), ..Default::default() }));
+        assert!(calls.await.iter().all(|result| matches!(result, Err(PeerError::Gone(_)))));
+    }
 
     #[test]
     fn calls_for_a_stuck_partition_leave_connections_to_the_others() {

@@ -72,6 +72,11 @@ impl Controllers {
         Self { active, connection: Mutex::default(), client_id, connector }
     }
 
+    /// A client of the same controllers, with a connection of its own.
+    pub(crate) fn apart(&self) -> Self {
+        Self::new(self.active.clone(), self.client_id.clone(), self.connector.clone())
+    }
+
     /// Sends a request to the active controller, without retries.
     ///
     /// # Errors

@@ -317,7 +317,8 @@ impl RunningBroker {
             node_id: BrokerId(config.node_id),
             cluster_id,
             metadata: running.lifecycle.metadata(),
-            controllers: running.lifecycle.controllers(),
+            // A controller serves a connection's requests in order, and those of clients must not delay heartbeats.
+            controllers: Arc::new(running.lifecycle.controllers().apart()),
             identity: running.lifecycle.identity(),
             problems: Box::new(metrics.problems()),
             admission: Arc::clone(&admission),
