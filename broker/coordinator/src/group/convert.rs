@@ -12,7 +12,7 @@ use wire::ids::TopicId;
 use super::classic::{self, ClassicGroup, Join, Phase, State, refusal};
 use super::consumer::{self, ClassicMetadata, ConsumerGroup, GroupState};
 use super::kind::Kind;
-use super::subscription::{CONSUMER, Subscription, read_assignment};
+use super::subscription::{CONSUMER, Subscription, has_user_data, read_assignment};
 use super::{ConsumerHeartbeat, Context, TopicFilter, Topics};
 use crate::journal::{Millis, Reply};
 
@@ -42,6 +42,11 @@ impl Kind {
             Self::Consumer(group) => {
                 group.heartbeat(heartbeat, filter, context);
                 return;
+            }
+            Self::Classic(group) if heartbeat.request.member_epoch == 0 && group.has_custom_assignor() => {
+                let message =
+                    "the classic group cannot be upgraded, because an unsupported custom assignor is in use";
+                return heartbeat.refuse(ResponseError::GroupIdNotFound, message);
             }
             Self::Classic(group) if heartbeat.request.member_epoch == 0 => group.upgrade(context),
             Self::Classic(_) | Self::Share(_) | Self::Streams(_) => None,
@@ -75,6 +80,12 @@ impl Kind {
 }
 
 impl ClassicGroup {
+    /// Whether the members rely on data in their assignments that a consumer group would drop, as Kafka Streams does.
+    fn has_custom_assignor(&self) -> bool {
+        self.protocol_type.as_deref() == Some(CONSUMER)
+            && self.members.iter().any(|(_, member)| has_user_data(member.assignment.clone()))
+    }
+
     /// Converts this group to a consumer group. `None` if the migration policy or size limit forbids it, or
     /// the members' metadata is not in the consumer protocol's format.
     fn upgrade(&self, context: &Context<'_>) -> Option<ConsumerGroup> {

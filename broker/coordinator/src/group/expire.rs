@@ -39,6 +39,12 @@ impl Groups {
 
 impl Group {
     fn expired(&self, config: &GroupConfig, now: Millis) -> Vec<TopicPartition> {
+        // During a rebalance, the reader of a topic may be absent only because it restarts.
+        if let Kind::Classic(group) = &self.kind
+            && matches!(group.state, State::PreparingRebalance { .. } | State::CompletingRebalance)
+        {
+            return Vec::new();
+        }
         let Some(in_use) = self.kind.subscribed_topics() else { return Vec::new() };
         // Retention counts from when the group became empty, or from the commit if that is later.
         let empty_since = self.empty_since().unwrap_or(Millis::MIN);

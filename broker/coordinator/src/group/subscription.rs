@@ -47,6 +47,13 @@ pub(crate) fn read_assignment(mut bytes: Bytes) -> Option<BTreeMap<String, Vec<i
     read_partitions(&mut bytes)
 }
 
+/// Whether an assignment has user data, which only the assignor of the group's members can produce.
+pub(crate) fn has_user_data(mut assignment: Bytes) -> bool {
+    assignment.try_get_i16().is_ok()
+        && read_partitions(&mut assignment).is_some()
+        && assignment.try_get_i32().is_ok_and(|length| length > 0)
+}
+
 /// Encodes an assignment in version 0, which every consumer can read.
 pub(crate) fn write_assignment(topics: &BTreeMap<String, Vec<i32>>) -> Bytes {
     let count = |length: usize| i32::try_from(length).unwrap_or(i32::MAX);

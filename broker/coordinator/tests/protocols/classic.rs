@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::oneshot::Receiver;
 
 use super::consumer::{beat, join, send, start};
-use super::harness::{GROUP, Harness};
+use super::harness::{GROUP, Harness, PLAIN};
 use super::streams;
 
 /// Version 0 of the consumer protocol, without topics and user data. An empty assignment has the same bytes.
@@ -28,10 +28,20 @@ impl Harness {
         subscription: Vec<u8>,
         rebalance_timeout_ms: i32,
     ) -> Receiver<JoinGroupResponse> {
+        self.join_as(StrBytes::default(), subscription, rebalance_timeout_ms)
+    }
+
+    fn join_as(
+        &mut self,
+        member_id: StrBytes,
+        subscription: Vec<u8>,
+        rebalance_timeout_ms: i32,
+    ) -> Receiver<JoinGroupResponse> {
         let protocol =
             JoinGroupRequestProtocol::default().with_name("range".into()).with_metadata(subscription.into());
         let request = JoinGroupRequest::default()
             .with_group_id(StrBytes::from(GROUP).into())
+            .with_member_id(member_id)
             .with_group_instance_id(Some("instance".into()))
             .with_session_timeout_ms(30_000)
             .with_rebalance_timeout_ms(rebalance_timeout_ms)
@@ -191,4 +201,69 @@ fn a_group_whose_downgrade_is_too_large_stays_a_consumer_group() {
     harness.groups.set_batch_bytes_max(400);
     send(&mut harness, beat("new", -1));
     assert_eq!((harness.group_types(), harness.consumer_members().len()), (vec!["consumer".to_owned()], 1));
+}
+
+#[test]
+fn a_group_whose_assignments_have_user_data_is_not_upgraded() {
+    let assignments: [(&[u8], &str); 3] = [
+        (SUBSCRIPTION, "consumer"),
+        (&[0, 0, 0, 0, 0, 0, 0, 0, 0, 0], "consumer"),
+        (&[0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 7], "classic"),
+    ];
+    for (assignment, group_type) in assignments {
+        let (mut harness, joined) = Harness::with_classic_leader();
+        let synced = harness.sync(&joined, assignment);
+        harness.finish(synced);
+        let is_refused = send(&mut harness, join("new")).error_code == ResponseError::GroupIdNotFound.code();
+        assert_eq!((&*harness.group_types()[0], is_refused), (group_type, group_type == "classic"));
+    }
+}
+
+#[test]
+fn a_member_of_a_mixed_group_that_only_heartbeats_is_removed() {
+    let (mut harness, joined) = Harness::with_mixed_group();
+    for _ in 0..3 {
+        assert_eq!(harness.classic_heartbeat(&joined), Err(RebalanceInProgress));
+        harness.wait(1_000);
+    }
+    assert_eq!(harness.classic_heartbeat(&joined), Err(ResponseError::UnknownMemberId));
+}
+
+#[test]
+fn a_member_of_a_mixed_group_that_rejoins_stays() {
+    let (mut harness, joined) = Harness::with_mixed_group();
+    assert_eq!(harness.classic_heartbeat(&joined), Err(RebalanceInProgress));
+    let rejoined = harness.join_as(joined.member_id, SUBSCRIPTION.to_vec(), 3_000);
+    let rejoined = harness.finish(rejoined);
+    harness.wait(5_000);
+    assert_eq!(harness.classic_heartbeat(&rejoined), Ok(()));
+}
+
+#[test]
+fn offsets_expire_only_once_a_rebalance_has_ended() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    let config = coordinator::group::GroupConfig::default();
+    let has_offset = |harness: &Harness| {
+        let partition = wire::ids::TopicPartition::new("t", 0);
+        harness.groups.committed_offset(&GROUP.into(), &partition, false).unwrap().is_some()
+    };
+    harness.commit(("", -1), ("t", 0), PLAIN).unwrap();
+    harness.wait(config.offsets_retention_ms - 1);
+    // The member reads no topic. It keeps its session, and delays its SyncGroup beyond a check for expiry.
+    let joined = harness.join_static_with(SUBSCRIPTION.to_vec(), i32::MAX);
+    harness.wait(3_000);
+    let joined = harness.finish(joined);
+    let stay_for_an_hour = |harness: &mut Harness| {
+        for _ in 0..360 {
+            harness.wait(10_000);
+            harness.classic_heartbeat(&joined).unwrap();
+        }
+    };
+    stay_for_an_hour(&mut harness);
+    assert!(has_offset(&harness));
+
+    let synced = harness.sync(&joined, SUBSCRIPTION);
+    harness.finish(synced);
+    stay_for_an_hour(&mut harness);
+    assert!(!has_offset(&harness));
 }

@@ -40,6 +40,17 @@ impl Cluster {
         self.topics.lock().unwrap().push(Topic { id, name: name.into(), partitions });
     }
 
+    pub(crate) fn add_partition(&self, name: &str) {
+        self.topics
+            .lock()
+            .unwrap()
+            .iter_mut()
+            .find(|topic| topic.name.as_str() == name)
+            .unwrap()
+            .partitions += 1;
+        self.next_version();
+    }
+
     fn next_version(&self) -> i64 {
         self.version.fetch_add(1, Ordering::Relaxed) + 1
     }

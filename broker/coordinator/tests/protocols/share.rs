@@ -144,3 +144,22 @@ fn reinitialization_fences_older_state_epochs() {
     assert_eq!(send(&mut |states, reply| states.initialize(key(), 1, Offset(0), reply, now)), Ok(()));
     assert_eq!(states.get(&key()).map(|state| state.start), Some(Offset(0)));
 }
+
+#[test]
+fn an_added_partition_starts_at_its_first_record() {
+    for is_reloaded in [false, true] {
+        let mut harness = Harness::new(&[("t", 1), ("u", 1)]);
+        let joined = harness.share("a", 0, &["t"]);
+        harness.cluster.add_partition("t");
+        if is_reloaded {
+            harness.reload();
+        }
+        harness.send_share("a", joined.member_epoch, &["t", "u"]);
+        let starts = harness.persist(Ok(())).into_iter().flat_map(|operation| match operation {
+            PersisterOperation::Initialize { partitions, .. } => partitions,
+            other => panic!("{other:?}"),
+        });
+        let second = TopicId(Uuid::from_u128(2));
+        assert_eq!(Vec::from_iter(starts), [(FIRST, 1, Offset(0)), (second, 0, Offset(-1))]);
+    }
+}

@@ -29,6 +29,8 @@ pub(crate) struct GroupSpec {
     pub(crate) topics: BTreeMap<TopicId, i32>,
     /// The topics that each member reads.
     pub(crate) members: BTreeMap<StrBytes, BTreeSet<TopicId>>,
+    /// The `group.instance.id` of each static member.
+    pub(crate) instances: BTreeMap<StrBytes, StrBytes>,
 }
 
 impl Assignor {
@@ -78,8 +80,11 @@ impl GroupSpec {
 fn range(spec: &GroupSpec) -> Assignment {
     let mut assignment: Assignment =
         spec.members.keys().map(|member| (member.clone(), Partitions::new())).collect();
+    // Static members come first, by instance id, so that a restart with a new member id moves no partition.
+    let mut members = Vec::from_iter(spec.members.keys());
+    members.sort_by_key(|member| (!spec.instances.contains_key(*member), spec.instances.get(*member)));
     for (topic, count) in &spec.topics {
-        let readers: Vec<_> = spec.members.keys().filter(|member| spec.wants(member, topic)).collect();
+        let readers: Vec<_> = members.iter().copied().filter(|member| spec.wants(member, topic)).collect();
         let readers_count = i32::try_from(readers.len()).unwrap_or(i32::MAX);
         let mut next = 0;
         for (at, reader) in (0..).zip(readers) {
@@ -224,6 +229,7 @@ mod tests {
             GroupSpec {
                 topics: (0..).map(topic).zip(topics).collect(),
                 members: (0..).map(member).zip(members.into_iter().map(wanted)).collect(),
+                ..GroupSpec::default()
             }
         }
     }
@@ -260,6 +266,21 @@ mod tests {
         }
 
         #[test]
+        fn range_does_not_depend_on_the_member_ids_of_static_members(mut spec in spec()) {
+            spec.instances = spec.members.keys().map(|id| (id.clone(), id.clone())).collect();
+            let renamed: BTreeMap<_, _> = spec.members.keys().rev().zip(spec.members.keys()).collect();
+            let restarted = GroupSpec {
+                topics: spec.topics.clone(),
+                members: spec.members.iter().map(|(id, topics)| (renamed[id].clone(), topics.clone())).collect(),
+                instances: renamed.iter().map(|(old, new)| ((*new).clone(), (*old).clone())).collect(),
+            };
+            let after = range(&restarted);
+            for (id, partitions) in range(&spec) {
+                assert_eq!(after[renamed[&id]], partitions);
+            }
+        }
+
+        #[test]
         fn range_is_complete(spec in spec()) {
             check(&spec, &Assignor::Range.assign(&spec, &Assignment::new()));
         }
@@ -271,6 +292,7 @@ mod tests {
         let spec = |members: usize| GroupSpec {
             topics: [(topic(1), 3)].into(),
             members: (0..members).map(|number| (member(number), wanted.clone())).collect(),
+            ..GroupSpec::default()
         };
         for members in 1..8 {
             let assignment = shared(&spec(members), &Assignment::new());
@@ -289,6 +311,7 @@ mod tests {
         let two = GroupSpec {
             topics: [(topic(1), 9)].into(),
             members: [(member(1), wanted.clone()), (member(2), wanted.clone())].into(),
+            ..GroupSpec::default()
         };
         let before = Assignor::Uniform.assign(&two, &Assignment::new());
         let three =
@@ -304,6 +327,7 @@ mod tests {
         let spec = GroupSpec {
             topics: [(topic(1), 5), (topic(2), 5)].into(),
             members: (1..4).map(|number| (member(number), wanted.clone())).collect(),
+            ..GroupSpec::default()
         };
         for partitions in Assignor::Range.assign(&spec, &Assignment::new()).values() {
             let numbers =

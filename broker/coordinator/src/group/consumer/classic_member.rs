@@ -95,6 +95,7 @@ impl ConsumerGroup {
 
         match self.apply(&data, &join.client, Some(classic_metadata), context) {
             Ok(Accepted { response: accepted, renewal }) => {
+                context.runtime.sessions.require_join(&data.member_id, None);
                 context.runtime.respond(renewal, move |written| {
                     reply.send(match written {
                         Ok(()) => {
@@ -165,7 +166,13 @@ impl ConsumerGroup {
             };
         let renewal = renewal(&request.member_id, Some(member), member, context);
         context.runtime.sessions.renew(&renewal, context.now);
-        if must_join { Err(ResponseError::RebalanceInProgress) } else { Ok(()) }
+        if !must_join {
+            context.runtime.sessions.require_join(&request.member_id, None);
+            return Ok(());
+        }
+        let deadline = context.now + Millis::from(member.rebalance_timeout_ms);
+        context.runtime.sessions.require_join(&request.member_id, Some(deadline));
+        Err(ResponseError::RebalanceInProgress)
     }
 
     /// Handles `LeaveGroup` for one member.

@@ -118,6 +118,9 @@ impl GroupState {
         for (id, member) in self.members.iter() {
             let known: Vec<_> = self.subscription(member).filter_map(|name| topics.by_name(name)).collect();
             spec.members.insert(id.clone(), known.iter().map(|topic| topic.id).collect());
+            if let Some(instance_id) = &member.instance_id {
+                spec.instances.insert(id.clone(), instance_id.clone());
+            }
             spec.topics.extend(known.iter().map(|topic| (topic.id, topic.partitions)));
         }
         spec

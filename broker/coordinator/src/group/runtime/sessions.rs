@@ -55,13 +55,18 @@ pub(crate) struct Renewal {
 struct Session {
     expires_at: Millis,
     revoke_by: Option<Millis>,
+    /// The time by which a classic member that was told to rejoin must have sent its JoinGroup.
+    join_by: Option<Millis>,
     /// The number of responses pending for the member. Its session cannot expire while there are any.
     suspensions: usize,
 }
 
 impl Session {
     fn deadline(&self) -> Option<Millis> {
-        (self.suspensions == 0).then(|| self.expires_at.min(self.revoke_by.unwrap_or(Millis::MAX)))
+        if self.suspensions > 0 {
+            return None;
+        }
+        [Some(self.expires_at), self.revoke_by, self.join_by].into_iter().flatten().min()
     }
 
     fn renew(&mut self, renewal: &Renewal, now: Millis) {
@@ -99,6 +104,15 @@ impl Sessions {
             session.suspensions = session.suspensions.saturating_sub(1);
             session.renew(renewal, now);
         });
+    }
+
+    /// Requires a JoinGroup by `deadline`, unless one is required earlier. `None` lifts the requirement.
+    pub(crate) fn require_join(&mut self, member_id: &StrBytes, deadline: Option<Millis>) {
+        if self.by_member.contains_key(member_id) {
+            self.update(member_id, |session| {
+                session.join_by = deadline.map(|at| session.join_by.unwrap_or(at))
+            });
+        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Millis> {

@@ -56,6 +56,7 @@ fn assign_all(members: &Members, topics: &AssignableTopics, present: &Target) ->
     let spec = GroupSpec {
         topics: topics.partitions.clone(),
         members: members.iter().map(|(id, member)| (id.clone(), topics.subscribed_by(member))).collect(),
+        ..GroupSpec::default()
     };
     let present: Assignment =
         present.iter().map(|(id, partitions)| (id.clone(), Partitions::clone(partitions))).collect();

@@ -277,8 +277,14 @@ impl ShareGroup {
     }
 
     fn initialize(&mut self, partitions: Vec<(TopicId, i32)>, context: &mut Context<'_>) {
-        let partitions =
-            partitions.into_iter().map(|(topic, partition)| (topic, partition, UNINITIALIZED_OFFSET));
+        // `share.auto.offset.reset` applies only to a topic that is new to the group. A partition that was added
+        // later starts at 0, or the group would skip what was written before its first fetch.
+        let just_initialized: BTreeSet<_> =
+            self.newly_initialized.1.iter().map(|(topic, _)| *topic).collect();
+        let partitions = partitions.into_iter().map(|(topic, partition)| {
+            let is_known = self.state.initialized.contains_key(&topic) || just_initialized.contains(&topic);
+            (topic, partition, if is_known { Offset(0) } else { UNINITIALIZED_OFFSET })
+        });
         let state_epoch = self.state.epoch.max(FIRST_EPOCH) + 1;
         let kind = PersisterOperation::Initialize { state_epoch, partitions: partitions.collect() };
         self.send_to_persister(kind, None, context);
