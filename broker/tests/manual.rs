@@ -64,7 +64,12 @@ fn the_configuration_reference_is_current() {
             Update::PerBroker => "per-broker",
             Update::ClusterWide => "cluster-wide",
         };
-        key_row(key, update.to_owned())
+        let mut row = key_row(key, update.to_owned());
+        let inherits = |it: &&TopicKey| it.synonyms.first().is_some_and(|(name, _)| *name == key.name);
+        if let Some(heir) = TOPIC.iter().chain(GROUP).find(inherits) {
+            row[1] = format!("Default of `{}`.", heir.key.name);
+        }
+        row
     };
     let inheriting = |keys: &[TopicKey]| {
         let rows = keys.iter().map(|it| key_row(&it.key, code(it.synonyms.iter().map(|(name, _)| *name))));
@@ -146,71 +151,34 @@ fn the_api_reference_is_current() {
     );
 }
 
-fn argument_row(argument: &clap::Arg) -> String {
-    let takes_value = argument.get_action().takes_values();
-    let mut name = argument.to_string();
-    if let Some(short) = argument.get_short() {
-        name = format!("-{short}, {name}");
-    }
-
-    let mut help = argument.get_help().unwrap().to_string().trim_end_matches('.').to_owned();
-    let values = argument.get_possible_values();
-    if takes_value && !values.is_empty() {
-        help += &format!(". One of {}", code(values.iter().map(clap::builder::PossibleValue::get_name)));
-    }
-    if takes_value && !argument.get_default_values().is_empty() {
-        let defaults = argument.get_default_values().iter().map(|value| value.to_str().unwrap());
-        help += &format!(". Default: {}", code(defaults));
-    }
-    if let Some(variable) = argument.get_env() {
-        help += &format!(". Variable: `{}`", variable.display());
-    }
-    format!("\n| `{}` | {} |", name.replace('|', "\\|"), help.replace('|', "\\|").replace('*', "\\*"))
-}
-
-fn argument_table<'a>(arguments: impl Iterator<Item = &'a clap::Arg>) -> Option<String> {
-    let is_shown =
-        |it: &&clap::Arg| !it.is_hide_set() && !["help", "version"].contains(&it.get_id().as_str());
-    let rows: String = arguments.filter(is_shown).map(argument_row).collect();
-    (!rows.is_empty()).then(|| format!("| Argument | Meaning |\n|---|---|{rows}"))
-}
-
-/// Adds the reference sections for a command and its subcommands. `shared` holds the common arguments, which the page
-/// lists only once.
-fn command_sections(command: &clap::Command, path: &str, shared: &[&clap::Arg], sections: &mut Vec<String>) {
-    sections.push(format!("#{} {path}", "#".repeat(path.matches(' ').count())));
-    let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
-    sections.push(format!("{}.", about.trim_end_matches('.')));
-
-    let is_shared =
-        |it: &clap::Arg| it.is_global_set() && shared.iter().any(|other| other.get_id() == it.get_id());
-    sections.extend(argument_table(command.get_arguments().filter(|it| !is_shared(it))));
-    for verb in command.get_subcommands().filter(|verb| verb.get_name() != "help") {
-        command_sections(verb, &format!("{path} {}", verb.get_name()), shared, sections);
+/// Adds a line for each command below `command` that has no subcommands.
+fn command_lines(command: &clap::Command, path: &str, lines: &mut Vec<String>) {
+    for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
+        let path = format!("{path}{}", verb.get_name());
+        if verb.has_subcommands() {
+            command_lines(verb, &format!("{path} "), lines);
+        } else {
+            lines.push(format!(
+                "- `{path}`: {}.",
+                verb.get_about().unwrap().to_string().trim_end_matches('.')
+            ));
+        }
     }
 }
 
 #[test]
 fn the_command_reference_is_current() {
-    let mut root = broker::cli::command();
-    root.build();
-    let shared: Vec<_> =
-        root.find_subcommand("topic").unwrap().get_arguments().filter(|it| it.is_global_set()).collect();
-    let is_general = |it: &&clap::Arg| root.get_arguments().any(|general| general.get_id() == it.get_id());
-    let mut sections = vec![
-        "# Commands".to_owned(),
-        "[Administration](../operating/administration.md) has examples and the rules that the commands share.\n\
-         Every command takes these options:"
-            .to_owned(),
-        argument_table(root.get_arguments()).unwrap(),
-        "A command that talks to a cluster also takes these, unless it lists a `--broker` of its own:"
-            .to_owned(),
-        argument_table(shared.iter().copied().filter(|it| !is_general(it))).unwrap(),
-    ];
-    for command in root.get_subcommands().filter(|command| command.get_name() != "help") {
-        command_sections(command, &format!("plimsoll {}", command.get_name()), &shared, &mut sections);
-    }
-    check_page("commands.md", &Vec::from_iter(sections.iter().map(String::as_str)));
+    let mut lines = Vec::new();
+    command_lines(&broker::cli::command(), "", &mut lines);
+    check_page(
+        "commands.md",
+        &[
+            "# Commands",
+            "`plimsoll COMMAND --help` and the man pages describe the options.\n\
+             [Administration](../operating/administration.md) has examples and the rules that the commands share.",
+            &lines.join("\n"),
+        ],
+    );
 }
 
 async fn scrape() -> String {
