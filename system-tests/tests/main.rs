@@ -15,6 +15,7 @@ mod chaos_tools;
 mod conformance;
 mod damage_matrix;
 mod failed_runs;
+mod fuzz;
 mod generated;
 mod nothing_is_left;
 mod sabotage;

@@ -2,10 +2,15 @@
 //! if an input exposes a bug. The broker's `fuzz` test also includes this module.
 
 pub mod batches;
+pub mod certificates;
 pub mod checkpoints;
+pub mod fault_files;
 pub mod indexes;
+pub mod key_stores;
 mod log_directory;
+pub mod manifests;
 pub mod messages;
+pub mod patterns;
 pub mod produce;
 pub mod properties;
 pub mod quorum;
