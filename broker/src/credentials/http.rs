@@ -1,6 +1,7 @@
 //! A small HTTP client for the JWKS and token endpoints of an identity provider. It follows no redirects.
 
 use std::io;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -22,22 +23,28 @@ impl Http for HttpClient {
     /// Sends the request and blocks for the response. It uses a temporary Tokio runtime, because the calling
     /// thread may outlive the node's runtime.
     fn send(&self, request: &HttpRequest) -> io::Result<Vec<u8>> {
+        let uri: Uri = request.url.parse().map_err(io::Error::other)?;
+        let host =
+            uri.host().ok_or_else(|| io::Error::other("the URL has no host"))?.trim_matches(['[', ']']);
+        let port = uri.port_u16().unwrap_or(if is_plain(&uri) { 80 } else { 443 });
+        // As in Kafka, the timeout starts after the lookup, which has its own.
+        let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let response = runtime.block_on(async { tokio::time::timeout(request.timeout, send(request)).await });
-        // Do not wait for the runtime's threads: a DNS lookup may still be blocking one.
-        runtime.shutdown_background();
+        let sent = send(request, &uri, host, &addresses);
+        let response = runtime.block_on(async { tokio::time::timeout(request.timeout, sent).await });
         response.map_err(|_| io::Error::other(format!("no response within {:?}", request.timeout)))?
     }
 }
 
-async fn send(request: &HttpRequest) -> io::Result<Vec<u8>> {
-    let uri: Uri = request.url.parse().map_err(io::Error::other)?;
-    let host = uri.host().ok_or_else(|| io::Error::other("the URL has no host"))?.trim_matches(['[', ']']);
-    let is_plain = uri.scheme_str() == Some("http");
-    let message = message(request, &uri).map_err(io::Error::other)?;
-    let socket =
-        TcpStream::connect((host, uri.port_u16().unwrap_or(if is_plain { 80 } else { 443 }))).await?;
-    if is_plain {
+fn is_plain(uri: &Uri) -> bool {
+    uri.scheme_str() == Some("http")
+}
+
+async fn send(request: &HttpRequest, uri: &Uri, host: &str, addresses: &[SocketAddr]) -> io::Result<Vec<u8>> {
+    let message = message(request, uri).map_err(io::Error::other)?;
+    let socket = TcpStream::connect(addresses).await?;
+    if is_plain(uri) {
         return exchange(socket, message).await;
     }
     let settings = request.tls.iter().map(|(key, value)| (key.clone(), value.expose().to_owned())).collect();

@@ -14,13 +14,14 @@ use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::BufReader;
-use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
+use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use wire::client::{Client, ConnectError};
 use wire::ids::BrokerId;
 use wire::messages::ApiVersionsRequest;
 
 use super::login::SaslLogin;
+use super::resolver::RESOLVER;
 use super::secure::{ListenerSecurity, Tls};
 use super::transport::{TLS_READ_BYTES, tls_failure};
 use crate::config::SecurityProtocol;
@@ -135,9 +136,13 @@ impl Connector {
     }
 }
 
-async fn dial(address: &str) -> io::Result<TcpStream> {
-    let resolved = lookup_host(address).await?;
-    let connected = first_success(resolved.map(TcpStream::connect).collect());
+/// Opens a TCP connection to `host:port`.
+pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
+    let Some((host, port)) = wire::address::split(address) else {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "invalid socket address"));
+    };
+    let resolved = RESOLVER.recent(host, port).await?;
+    let connected = first_success(resolved.into_iter().map(TcpStream::connect).collect());
     let stream = tokio::time::timeout(DIAL_TIMEOUT, connected).await??;
     stream.set_nodelay(true)?;
     Ok(stream)
@@ -174,9 +179,11 @@ async fn open_tls(stream: TcpStream, host: &str, tls: &Tls, client_id: &str) -> 
     Client::over(reader, writer, client_id).await
 }
 
-/// Whether a TCP connection to `address` is refused within `timeout`, which means that nothing listens there.
-pub(crate) async fn is_refused(address: impl ToSocketAddrs, timeout: Duration) -> bool {
-    let connected = tokio::time::timeout(timeout, TcpStream::connect(address)).await;
+/// Whether a TCP connection is refused within `timeout`, which means that nothing listens there.
+pub(crate) async fn is_refused((host, port): (&str, u16), timeout: Duration) -> bool {
+    // A refusal at an address that the host had earlier would prove nothing.
+    let connect = async { TcpStream::connect(RESOLVER.current(host, port).await?.as_slice()).await };
+    let connected = tokio::time::timeout(timeout, connect).await;
     matches!(connected, Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
 }
 

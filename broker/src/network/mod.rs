@@ -20,6 +20,7 @@ mod read_memory;
 mod refusals;
 mod request_cost;
 mod request_errors;
+mod resolver;
 mod responses;
 mod secure;
 mod select;

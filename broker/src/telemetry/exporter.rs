@@ -7,8 +7,9 @@ use http_body_util::Full;
 use hyper::header::{CONTENT_TYPE, HOST};
 use hyper::{Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+
+use crate::network::connector::dial;
 
 const QUEUE_MAX: usize = 32;
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,7 +55,7 @@ async fn post(endpoint: &Uri, metrics: Bytes) -> Result<(), ExportError> {
         .header(HOST, &address)
         .header(CONTENT_TYPE, "application/x-protobuf")
         .body(Full::new(metrics))?;
-    let stream = TokioIo::new(TcpStream::connect(address).await?);
+    let stream = TokioIo::new(dial(&address).await?);
     let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
     let mut response = std::pin::pin!(sender.send_request(request));
     let response = tokio::select! {

@@ -19,7 +19,7 @@ pub struct HttpRequest {
     pub url: String,
     /// The login module's `ssl.*` options, by their full names, and the JVM options.
     pub tls: BTreeMap<String, Secret>,
-    /// The timeout for the whole request.
+    /// The timeout for the whole request, after the DNS lookup.
     pub timeout: Duration,
     /// The `Authorization` header.
     pub authorization: Option<Secret>,
