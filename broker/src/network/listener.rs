@@ -44,16 +44,25 @@ impl Default for SocketOptions {
 }
 
 impl SocketOptions {
-    /// Listens on the first address that `host:port` resolves to and that can be bound. Returns the socket and its
-    /// address, with the actual port if port 0 was requested.
+    /// Listens on one address that `host:port` resolves to. Returns the socket and its address, with the actual port
+    /// if port 0 was requested.
     pub(crate) async fn bind(self, address: &str) -> io::Result<(TcpListener, SocketAddr)> {
+        self.bind_one_of(lookup_host(address).await?.collect())
+    }
+
+    /// Listens on the first of `addresses` that this machine has. As in Kafka, IPv4 comes first, because Java clients
+    /// try no other family for a name that has both.
+    pub(super) fn bind_one_of(self, mut addresses: Vec<SocketAddr>) -> io::Result<(TcpListener, SocketAddr)> {
+        addresses.sort_by_key(SocketAddr::is_ipv6);
         let mut error = io::ErrorKind::AddrNotAvailable.into();
-        for mut address in lookup_host(address).await? {
+        for mut address in addresses {
             match self.listen(address) {
                 Ok(socket) => {
                     address.set_port(socket.local_addr()?.port());
                     return Ok((socket, address));
                 }
+                // With the next address, two processes would share the name and the port.
+                Err(failure) if failure.kind() == io::ErrorKind::AddrInUse => return Err(failure),
                 Err(failure) => error = failure,
             }
         }

@@ -378,3 +378,14 @@ async fn the_wildcard_address_accepts_every_protocol_of_the_machine() {
     let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
     assert_eq!(TcpStream::connect(("::1", address.port())).await.is_ok(), has_ipv6);
 }
+
+#[tokio::test]
+async fn a_name_with_several_addresses_is_bound_at_its_first_ipv4_address_only() {
+    let bind = |port: u16| {
+        let addresses = ["[::1]", "127.0.0.1", "127.0.0.2"].map(|ip| format!("{ip}:{port}").parse().unwrap());
+        SocketOptions::default().bind_one_of(addresses.into())
+    };
+    let (_socket, address) = bind(0).unwrap();
+    assert_eq!(address.ip(), std::net::Ipv4Addr::LOCALHOST);
+    assert_eq!(bind(address.port()).unwrap_err().kind(), std::io::ErrorKind::AddrInUse);
+}
