@@ -1,7 +1,10 @@
 //! OAUTHBEARER.
 
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use aws_lc_rs::hmac;
-use security::sasl::{Identity, SaslServer, ServerStep};
+use security::sasl::{Identity, SaslClient, SaslServer, ServerStep};
 use serde_json::{Value, json};
 
 use super::fixture::*;
@@ -24,6 +27,29 @@ fn present(server: &SaslServer, token: &str) -> Result<Identity, String> {
             Err(exchange.step(b"\x01").unwrap_err().to_string())
         }
     }
+}
+
+fn until(what: &str, condition: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < Duration::from_secs(30), "timed out until {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// A client whose tokens are numbered, and are replaced after half their lifetime.
+fn opaque_client(provider: &Arc<Provider>, lifetime_s: u64) -> SaslClient {
+    *provider.opaque_lifetime_s.lock() = Some(lifetime_s);
+    let settings =
+        "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=https://provider.test/token
+        sasl.login.refresh.window.factor=0.5
+        sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \\
+            clientId=a clientSecret=b;";
+    client_with(settings, provider).unwrap()
+}
+
+fn sends(client: &SaslClient, token: &str) -> bool {
+    String::from_utf8(client.begin("localhost").step(&[]).unwrap().unwrap()).unwrap().contains(token)
 }
 
 fn with(name: &str, value: Value) -> Value {
@@ -116,14 +142,52 @@ fn an_unknown_key_id_reloads_the_keys_but_not_for_every_login() {
 
 #[test]
 fn old_keys_are_reloaded_and_outlast_an_outage() {
-    for is_down in [false, true] {
-        let provider = Provider::new();
-        let settings = format!("{SETTINGS}sasl.oauthbearer.jwks.endpoint.refresh.ms=0");
-        let (server, token) = (server_with(&settings, &provider).unwrap(), provider.sign(&claims()));
-        provider.rotate("second");
-        *provider.is_down.lock() = is_down;
-        assert_eq!(present(&server, &token).is_ok(), is_down);
-    }
+    let provider = Provider::new();
+    let settings = format!("{SETTINGS}sasl.oauthbearer.jwks.endpoint.refresh.ms=0");
+    let (server, token) = (server_with(&settings, &provider).unwrap(), provider.sign(&claims()));
+    let until_asked = || {
+        let count = provider.requests.lock().len();
+        until("the keys are requested without a login", || provider.requests.lock().len() > count);
+    };
+
+    let hang = provider.gate.lock();
+    until("a request hangs", || provider.requests.lock().len() > 1);
+    present(&server, &token).unwrap();
+    *provider.is_down.lock() = true;
+    provider.rotate("second");
+    drop(hang);
+    until_asked();
+    present(&server, &token).unwrap();
+
+    *provider.is_down.lock() = false;
+    until("the old key is gone", || present(&server, &token).is_err());
+    drop(server);
+    until("the reloading ends", || Arc::strong_count(&provider) == 1);
+}
+
+#[test]
+fn a_token_is_replaced_without_a_login() {
+    let provider = Provider::new();
+    let client = opaque_client(&provider, 2);
+    assert!(sends(&client, "token-1"));
+    until("another token is requested", || provider.requests.lock().len() > 1);
+    drop(client);
+    until("the refreshing ends", || Arc::strong_count(&provider) == 1);
+}
+
+#[test]
+fn no_login_waits_for_the_provider_while_a_token_is_valid() {
+    let provider = Provider::new();
+    let client = opaque_client(&provider, 3600);
+    let mut refused = client.begin("localhost");
+    refused.step(&[]).unwrap();
+
+    let hang = provider.gate.lock();
+    refused.step(br#"{"status":"invalid_token"}"#).unwrap_err();
+    until("another token is requested", || provider.requests.lock().len() > 1);
+    assert!(sends(&client, "token-1"));
+    drop(hang);
+    until("the new token is used", || sends(&client, "token-2"));
 }
 
 #[test]

@@ -17,6 +17,10 @@ pub(crate) struct Provider {
     /// The current signing key and its key id. The JWKS contains only this key.
     key: Mutex<(String, EcdsaKeyPair)>,
     pub(crate) is_down: Mutex<bool>,
+    /// Requests hang while a test holds this lock.
+    pub(crate) gate: Mutex<()>,
+    /// The lifetime that is stated for the next tokens, which are then opaque and numbered.
+    pub(crate) opaque_lifetime_s: Mutex<Option<u64>>,
     pub(crate) requests: Mutex<Vec<HttpRequest>>,
 }
 
@@ -35,7 +39,13 @@ fn new_key(id: &str) -> (String, EcdsaKeyPair) {
 
 impl Provider {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { key: new_key("first").into(), is_down: false.into(), requests: Mutex::default() })
+        Arc::new(Self {
+            key: new_key("first").into(),
+            is_down: false.into(),
+            gate: Mutex::default(),
+            opaque_lifetime_s: Mutex::default(),
+            requests: Mutex::default(),
+        })
     }
 
     pub(crate) fn rotate(&self, id: &str) {
@@ -48,6 +58,16 @@ impl Provider {
         let own = json!({"kty": "EC", "crv": "P-256", "kid": id, "x": encode(x), "y": encode(y)});
         json!({"keys": [{"kty": "oct", "kid": "shared", "k": encode("shared")}, {"kty": "new"}, own]})
             .to_string()
+    }
+
+    fn token_response(&self) -> Value {
+        match *self.opaque_lifetime_s.lock() {
+            Some(lifetime_s) => {
+                let token = format!("token-{}", self.requests.lock().len());
+                json!({"access_token": token, "expires_in": lifetime_s})
+            }
+            None => json!({"access_token": self.sign(&claims())}),
+        }
     }
 
     pub(crate) fn sign(&self, claims: &Value) -> String {
@@ -64,9 +84,10 @@ impl Provider {
 impl Http for Provider {
     fn send(&self, request: &HttpRequest) -> io::Result<Vec<u8>> {
         self.requests.lock().push(request.clone());
+        let _gate = self.gate.lock();
         match request.form {
             _ if *self.is_down.lock() => Err(io::ErrorKind::ConnectionRefused.into()),
-            Some(_) => Ok(json!({"access_token": self.sign(&claims())}).to_string().into()),
+            Some(_) => Ok(self.token_response().to_string().into()),
             None => Ok(self.key_set().into()),
         }
     }

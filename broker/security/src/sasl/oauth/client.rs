@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::login::Login;
+use super::refreshed::Refreshed;
 use super::{Http, SEPARATOR};
 use crate::sasl::client::{ClientFactory, ClientState};
 use crate::sasl::error::quoted;
@@ -15,7 +16,7 @@ pub(in crate::sasl) fn client(
     module: &LoginModule,
     http: &Arc<dyn Http>,
 ) -> Result<ClientFactory, SettingError> {
-    let login = Arc::new(Login::new(settings, module, http)?);
+    let login = Arc::new(Login::start(settings, module, http)?);
     let pair = |(name, value): (String, Secret)| format!("{name}={}{SEPARATOR}", value.expose());
     let extensions: String = module.with_prefix("extension_").into_iter().map(pair).collect();
     Ok(Arc::new(move |_| {
@@ -24,7 +25,7 @@ pub(in crate::sasl) fn client(
 }
 
 struct Client {
-    login: Arc<Login>,
+    login: Arc<Refreshed<Login>>,
     /// The SASL extensions to send with the token; `None` once the token has been sent.
     extensions: Option<String>,
 }

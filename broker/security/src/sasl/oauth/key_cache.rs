@@ -1,5 +1,5 @@
-//! Caches an identity provider's JWKS. A login triggers a reload if the cache is stale or lacks the token's key
-//! id.
+//! Caches an identity provider's JWKS. It is reloaded in the background when it is stale, and by a login whose key id
+//! it lacks.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,13 +8,14 @@ use parking_lot::Mutex;
 
 use super::endpoint::Endpoint;
 use super::key_set::KeySet;
+use super::refreshed::Refreshed;
 use crate::sasl::SettingError;
 use crate::sasl::settings::Settings;
 
 pub(super) const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// The minimum interval between JWKS reloads. It limits how often unauthenticated clients can trigger a reload.
 const RELOAD_PAUSE: Duration = Duration::from_secs(1);
-/// The longest time that a login waits for another login's reload.
+/// The longest time that a login waits for another reload.
 const RELOAD_WAIT: Duration = Duration::from_millis(500);
 
 pub(super) struct KeyCache {
@@ -31,7 +32,7 @@ pub(super) struct KeyCache {
 impl KeyCache {
     /// Creates the cache and loads the initial keys. A failed HTTP request is retried until
     /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms` has elapsed.
-    pub(super) fn load(settings: &Settings<'_>, endpoint: Endpoint) -> Result<Self, SettingError> {
+    pub(super) fn load(settings: &Settings<'_>, endpoint: Endpoint) -> Result<Refreshed<Self>, SettingError> {
         let refresh = settings.duration("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?;
         let backoff_max = settings.duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)?;
         let mut backoff = settings.duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?;
@@ -54,19 +55,26 @@ impl KeyCache {
         }
         let current = (Arc::new(keys), Instant::now()).into();
         let last_attempt = (begun, Duration::ZERO).into();
-        Ok(Self { endpoint, refresh, backoff_max, current, last_attempt })
+        let cache = Self { endpoint, refresh, backoff_max, current, last_attempt };
+        Refreshed::start(cache, Self::reload_if_stale)
+            .map_err(|error| settings.error(URL_KEY, format!("cannot start a thread: {error}")))
     }
 
-    /// Returns the keys for verifying a token with this key id, reloading them first if they are stale or lack that
-    /// id. While the identity provider is unreachable, the cached keys stay in use.
+    /// Returns the keys for verifying a token with this key id, reloading them first if they lack that id.
+    /// While the identity provider is unreachable, the cached keys stay in use.
     pub(super) fn keys(&self, id: Option<&str>) -> Arc<KeySet> {
-        let (keys, loaded) = self.current.lock().clone();
+        let keys = Arc::clone(&self.current.lock().0);
         if id.is_some_and(|id| !keys.has(id)) {
             self.reload(RELOAD_WAIT);
-        } else if loaded.elapsed() >= self.refresh {
-            self.reload(Duration::ZERO);
         }
         Arc::clone(&self.current.lock().0)
+    }
+
+    fn reload_if_stale(&self) {
+        let loaded = self.current.lock().1;
+        if loaded.elapsed() >= self.refresh {
+            self.reload(Duration::ZERO);
+        }
     }
 
     fn reload(&self, wait: Duration) {

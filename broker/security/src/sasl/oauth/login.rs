@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::endpoint::{Endpoint, Http, HttpRequest};
+use super::refreshed::Refreshed;
 use super::token::unverified_claims;
 use crate::sasl::login_module::LoginModule;
 use crate::sasl::settings::Settings;
@@ -22,14 +23,15 @@ pub(super) struct Login {
     endpoint: Endpoint,
     /// The share of a token's lifetime after which it is replaced.
     refresh_factor: f64,
-    state: Mutex<State>,
+    token: Mutex<Option<Token>>,
+    /// The lock is held during a request to the provider.
+    last_request: Mutex<LastRequest>,
 }
 
 #[derive(Default)]
-struct State {
-    token: Option<Token>,
-    last_request: Option<Instant>,
-    last_error: Option<String>,
+struct LastRequest {
+    ended: Option<Instant>,
+    error: Option<String>,
 }
 
 struct Token {
@@ -40,12 +42,22 @@ struct Token {
     expires_ms: i64,
 }
 
+impl Token {
+    fn is_due(&self) -> bool {
+        self.refresh_ms <= now_ms() || self.refresh_at.is_some_and(|at| at <= Instant::now())
+    }
+
+    fn has_expired(&self) -> bool {
+        self.expires_ms <= now_ms()
+    }
+}
+
 impl Login {
-    pub(super) fn new(
+    pub(super) fn start(
         settings: &Settings<'_>,
         module: &LoginModule,
         http: &Arc<dyn Http>,
-    ) -> Result<Self, SettingError> {
+    ) -> Result<Refreshed<Self>, SettingError> {
         let mut endpoint = Endpoint::read(settings, URL_KEY, module, http)?.ok_or_else(|| {
             settings
                 .error(URL_KEY, "logging in by OAUTHBEARER needs this URL: unsigned tokens are not supported")
@@ -54,34 +66,57 @@ impl Login {
             add_grant(request, settings, module)?;
         }
         let refresh_factor = settings.number("sasl.login.refresh.window.factor", 0.8_f64)?.clamp(0.5, 1.0);
-        Ok(Self { endpoint, refresh_factor, state: Mutex::default() })
+        let login =
+            Self { endpoint, refresh_factor, token: Mutex::default(), last_request: Mutex::default() };
+        Refreshed::start(login, Self::refresh_before_expiry)
+            .map_err(|error| settings.error(URL_KEY, format!("cannot start a thread: {error}")))
     }
 
-    /// Returns an access token, requesting a new one if a refresh is due. While the identity provider is unreachable,
-    /// the cached token is used until it expires.
+    /// Returns an access token. It waits for the identity provider only if there is none, or it has expired.
     pub(super) fn token(&self) -> Result<Secret, String> {
         if let Endpoint::File(_) = self.endpoint {
             return Ok(Secret::new(String::from_utf8_lossy(&self.endpoint.fetch()?).trim()));
         }
-        let mut state = self.state.lock();
-        let is_due = state.token.as_ref().is_none_or(|token| {
-            token.refresh_ms <= now_ms() || token.refresh_at.is_some_and(|at| at <= Instant::now())
-        });
-        if is_due && state.last_request.is_none_or(|time| time.elapsed() >= REQUEST_PAUSE) {
-            state.last_error = self.request().map(|token| state.token = Some(token)).err();
-            state.last_request = Some(Instant::now());
+        if let Some(token) = &*self.token.lock()
+            && !token.has_expired()
+        {
+            return Ok(token.text.clone());
         }
-        match (&state.token, &state.last_error) {
-            (Some(token), error) if error.is_none() || token.expires_ms > now_ms() => Ok(token.text.clone()),
-            (_, error) => {
-                Err(format!("cannot get an access token: {}", error.as_deref().unwrap_or_default()))
-            }
+        let error = self.refresh_if_due();
+        match (&*self.token.lock(), error) {
+            (Some(token), None) => Ok(token.text.clone()),
+            (_, error) => Err(format!("cannot get an access token: {}", error.unwrap_or_default())),
         }
+    }
+
+    /// Leaves an expired token to the next login. One of unknown lifetime would otherwise be replaced every second.
+    fn refresh_before_expiry(&self) {
+        let is_valid = self.token.lock().as_ref().is_some_and(|token| !token.has_expired());
+        if is_valid {
+            self.refresh_if_due();
+        }
+    }
+
+    /// Requests a token if one is due. Returns the error of the last request, if it failed.
+    fn refresh_if_due(&self) -> Option<String> {
+        let mut last = self.last_request.lock();
+        let is_due = self.token.lock().as_ref().is_none_or(Token::is_due);
+        if is_due && last.ended.is_none_or(|time| time.elapsed() >= REQUEST_PAUSE) {
+            last.error = match self.request() {
+                Ok(token) => {
+                    *self.token.lock() = Some(token);
+                    None
+                }
+                Err(error) => Some(error),
+            };
+            last.ended = Some(Instant::now());
+        }
+        last.error.clone()
     }
 
     /// Marks the token for refresh after a server has refused it: the provider may have revoked the signing key.
     pub(super) fn note_refusal(&self) {
-        if let Some(token) = &mut self.state.lock().token {
+        if let Some(token) = &mut *self.token.lock() {
             token.refresh_ms = 0;
         }
     }

@@ -7,6 +7,7 @@ mod endpoint;
 mod key_cache;
 mod key_set;
 mod login;
+mod refreshed;
 mod server;
 mod token;
 mod validator;

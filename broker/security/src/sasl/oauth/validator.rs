@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::claims::ClaimRules;
 use super::endpoint::{Endpoint, Http};
 use super::key_cache::{KeyCache, URL_KEY};
+use super::refreshed::Refreshed;
 use super::token::Token;
 use crate::sasl::error::quoted;
 use crate::sasl::login_module::LoginModule;
@@ -13,7 +14,7 @@ use crate::sasl::settings::Settings;
 use crate::sasl::{AuthenticationError, Identity, SettingError, now_ms};
 
 pub(super) struct Validator {
-    keys: KeyCache,
+    keys: Refreshed<KeyCache>,
     rules: ClaimRules,
 }
 
