@@ -9,7 +9,9 @@ const INTER_BROKER: &str = "inter.broker.listener.name";
 
 /// Kafka's defaults, adjusted for a single node and overridden by `given`. Clients connect to `listen`.
 pub(super) fn properties(listen: &str, given: Properties) -> Properties {
-    let node_id = given.get("node.id").map_or("1", String::as_str);
+    // `broker.id` is the former name of `node.id`, and -1 was its default.
+    let broker_id = given.get("broker.id").filter(|id| *id != "-1");
+    let node_id = given.get("node.id").or(broker_id).map_or("1", String::as_str);
     let mut properties: Properties = [
         ("process.roles", "broker,controller"),
         ("node.id", node_id),

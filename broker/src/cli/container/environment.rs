@@ -170,6 +170,13 @@ mod tests {
     }
 
     #[test]
+    fn a_single_node_takes_its_id_from_the_former_key() {
+        for (broker_id, node_id) in [("3", "3"), ("-1", "1")] {
+            assert_eq!(with_defaults(map(&[("broker.id", broker_id)])).unwrap()["node.id"], node_id);
+        }
+    }
+
+    #[test]
     fn only_a_node_that_names_no_role_and_no_controller_is_its_own_cluster() {
         assert_eq!(
             with_defaults(map(&[("node.id", "7")])).unwrap()["controller.quorum.voters"],
