@@ -205,6 +205,29 @@ async fn replicas_go_to_the_planned_directory_and_one_directory_is_drained() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_drain_of_a_directory_names_the_logs_that_are_not_open() {
+    let mut cluster = Cluster::start(2).await;
+    fill(&cluster, &["a", "b"], &[2], 1).await;
+    cluster.stop_member(2).await;
+    let path = cluster.member(2).disk.path().to_owned();
+    let segment = path.join("a-0/00000000000000000000.log");
+    std::fs::create_dir(path.join("unknown-0")).unwrap();
+    std::fs::copy(&segment, path.join("unknown-0/00000000000000000000.log")).unwrap();
+    std::fs::remove_file(&segment).unwrap();
+    std::fs::create_dir(&segment).unwrap();
+    cluster.start_member(2).await;
+    cluster.produce_until_accepted("b", "1", 1).await;
+    until("the stray is known", async || cluster.strays(2).await.len() == 1).await;
+
+    let output =
+        run(&cluster, &format!("broker drain 2 --directory {} --yes", path.display())).await.unwrap_err();
+    assert!(output.contains("a-0: its log is not open") && !output.contains("has no replica"), "{output}");
+    assert!(output.contains("1 stray log"), "{output}");
+    assert_eq!(replicas(&cluster, "b").await, [1]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs script"]
 async fn throttles_and_cordons_change_only_with_agreement() {
     let cluster = Cluster::start(2).await;

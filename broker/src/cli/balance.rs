@@ -2,6 +2,7 @@
 //! replicas.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use admin::balance::{self, Watermarks};
 use admin::client::{Error, Options, Peer};
@@ -10,6 +11,7 @@ use clap::Args;
 use futures::future::BoxFuture;
 
 use super::connect;
+use crate::api::broker::strays::{StrayCommand, StraysRequest};
 use crate::pressure::report::PressureRequest;
 
 #[derive(Debug, Args)]
@@ -45,6 +47,16 @@ impl Watermarks for ReportedWatermarks {
                 (directory.path.to_string_lossy().into_owned(), room_bytes)
             });
             Ok(rooms.collect())
+        })
+    }
+
+    fn strays<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<Vec<PathBuf>, Error>> {
+        Box::pin(async {
+            if peer.version::<StraysRequest>().is_err() {
+                return Ok(Vec::new());
+            }
+            let strays = peer.call(StrayCommand::List.request()).await?.read().map_err(|_| Error::Omitted)?;
+            Ok(strays.into_iter().map(|stray| stray.path).collect())
         })
     }
 }

@@ -54,7 +54,7 @@ pub(super) struct Partition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Replica {
     pub(super) broker: BrokerId,
-    /// The replica's log directory; `None` if the broker or the directory is down.
+    /// The replica's log directory; `None` if the broker or the directory is down, or the log is not open.
     pub(super) directory: Option<DirectoryIndex>,
 }
 

@@ -16,6 +16,7 @@ mod throttle;
 mod watch;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -31,6 +32,12 @@ use plan::Goal;
 pub trait Watermarks: Sync {
     /// The bytes that each directory can take, by path. It is empty if the broker reports none.
     fn room<'a>(&'a self, peer: &'a Peer) -> BoxFuture<'a, Result<BTreeMap<String, u64>, Error>>;
+
+    /// The paths of the broker's stray logs, which take space but are no replicas. It is empty if the broker reports
+    /// none.
+    fn strays<'a>(&'a self, _peer: &'a Peer) -> BoxFuture<'a, Result<Vec<PathBuf>, Error>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 /// The options that `plimsoll rebalance` and `plimsoll broker drain` share.

@@ -1,5 +1,6 @@
 //! The side effects that a plan of `rebalance` or `broker drain` names.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use wire::ids::BrokerId;
@@ -7,8 +8,8 @@ use wire::ids::BrokerId;
 use super::batch::Move;
 use super::plan::Goal;
 use super::run::Session;
-use crate::client::{Resource, only};
-use crate::terminal::printable;
+use crate::client::{Peer, Resource, only};
+use crate::terminal::{count, printable};
 
 /// The keys that decide a node's metadata directory, in the order of their precedence.
 const METADATA_KEYS: [&str; 3] = ["metadata.log.dir", "log.dirs", "log.dir"];
@@ -18,6 +19,7 @@ impl Session<'_> {
         let targets = moves.iter().map(|planned| (planned.name.clone(), planned.after.clone())).collect();
         let mut warnings = self.admin.writes_stopped_by(&targets).await;
         let Goal::Drain { brokers, directory, .. } = goal else { return warnings };
+        warnings.extend(self.strays(brokers, directory.as_deref()).await);
 
         let Some(directory) = directory else {
             let voters = self.admin.quorum().await.map(|quorum| quorum.voters).unwrap_or_default();
@@ -41,6 +43,25 @@ impl Session<'_> {
                  log.dirs, set metadata.log.dir to it, or move its __cluster_metadata-0 while the node is stopped.",
                 printable(directory)
             ));
+        }
+        warnings
+    }
+
+    /// Warns of the stray logs in what is drained. A broker that does not respond is left out.
+    async fn strays(&self, brokers: &BTreeSet<BrokerId>, directory: Option<&str>) -> Vec<String> {
+        let list = async |peer: &Peer| self.watermarks.strays(peer).await;
+        let mut warnings = Vec::new();
+        for (broker, paths) in self.admin.on_brokers(brokers.clone(), list).await {
+            let paths = paths.into_iter().flatten();
+            let strays =
+                paths.filter(|path| directory.is_none_or(|it| path.parent() == Some(Path::new(it)))).count();
+            if strays > 0 {
+                warnings.push(format!(
+                    "The drain leaves {} on broker {broker}, whose records may have no other copy. See `plimsoll \
+                     log-dirs`.",
+                    count(strays, "stray log")
+                ));
+            }
         }
         warnings
     }

@@ -28,12 +28,8 @@ impl Draft<'_> {
         let directories = &self.original.directories;
         let must_leave = |replica: Replica| match replica.directory {
             Some(index) => is_drained(&directories[index]),
-            None if path.is_none() => brokers.contains(&replica.broker),
-            // The replica's directory is unknown, and an offline directory cannot list its replicas. If the drained
-            // directory on this broker is offline, assume that it holds the replica.
-            None => {
-                directories.iter().any(|it| it.broker == replica.broker && it.is_offline && is_drained(it))
-            }
+            // No directory lists a replica whose log is not open, so it may be in the drained one.
+            None => brokers.contains(&replica.broker),
         };
         let mut leaving: Vec<_> = self.slots().filter(|slot| must_leave(self.replica(*slot))).collect();
         // Place the largest replicas first, because they are the hardest to fit.
@@ -42,13 +38,22 @@ impl Draft<'_> {
         let targets = self.open_directories();
         let mut obstacles = Vec::new();
         for slot in leaving {
+            let Replica { broker, directory } = self.replica(slot);
+            let mut offline = directories.iter().filter(|it| it.broker == broker && it.is_offline);
+            let is_unlocated = path.is_some() && directory.is_none() && !offline.clone().any(is_drained);
+            // It is probably in the other directory, which is offline and not to be emptied. Or it has no other
+            // replica to be copied from.
+            let leader = self.layout.partitions[slot.0].leader;
+            if is_unlocated && (offline.next().is_some() || leader.is_none_or(|leader| leader == broker)) {
+                obstacles.push((self.layout.partitions[slot.0].name.clone(), Obstacle::NotOpen));
+                continue;
+            }
+
             let stays_cordoned =
                 |it: &Replica| self.layout.cordoned.contains(&it.broker) && !brokers.contains(&it.broker);
             let is_blocked = self.layout.partitions[slot.0].replicas.iter().any(stays_cordoned);
             let target = match self.best_target(slot, &targets, true) {
-                Ok(target) if is_blocked && directories[target].broker != self.replica(slot).broker => {
-                    Err(Obstacle::Cordoned)
-                }
+                Ok(target) if is_blocked && directories[target].broker != broker => Err(Obstacle::Cordoned),
                 Err(Obstacle::Racks | Obstacle::NoRoom) if !keeps_racks => {
                     self.best_target(slot, &targets, false)
                 }

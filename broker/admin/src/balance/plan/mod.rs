@@ -31,6 +31,8 @@ pub(super) enum Goal {
 pub(super) enum Obstacle {
     #[error("it has no leader to copy from")]
     NoLeader,
+    #[error("its log is not open, so its directory is unknown; see `plimsoll log-dirs`")]
+    NotOpen,
     #[error("it is being moved already")]
     Moving,
     #[error("another of its brokers is cordoned; drain both in one command")]

@@ -136,6 +136,22 @@ fn the_replicas_of_an_offline_directory_go_to_other_brokers() {
 }
 
 #[test]
+fn a_log_that_is_not_open_leaves_a_drained_directory_or_is_named() {
+    let mut layout = cluster(&[1, 1, 2, 3]);
+    add(&mut layout, GIB, &[2, 0]);
+    layout.partitions[0].replicas[1].directory = None;
+    let goal = drain(1, Some("/disk0"), true);
+    let plan = Plan::new(layout.clone(), &goal);
+    assert_eq!(brokers(&plan.after.partitions[0].replicas), [BrokerId(2), BrokerId(3)]);
+
+    layout.directories[1].is_offline = true;
+    assert_eq!(obstacles(&layout, &goal), [Obstacle::NotOpen]);
+    layout.directories[1].is_offline = false;
+    layout.partitions[0].leader = None;
+    assert_eq!(obstacles(&layout, &goal), [Obstacle::NotOpen]);
+}
+
+#[test]
 fn a_replica_that_cannot_be_drained_has_its_reason() {
     let mut layout = cluster(&[1, 2, 3]);
     add(&mut layout, GIB, &[0, 1, 2]);
@@ -181,10 +197,21 @@ fn random_plans_keep_the_rules() {
         let fullest = |layout: &Layout| layout.usage().iter().map(|usage| usage.bytes).max().unwrap();
         assert!(fullest(&plan.after) <= fullest(&layout) + (1 << 20), "seed {seed}");
 
-        let plan = Plan::new(layout, &drain(0, None, true));
-        check_rules(&plan);
-        let left = plan.after.partitions.iter().filter(|it| brokers(&it.replicas).contains(&BrokerId(0)));
-        assert_eq!(left.count(), plan.obstacles.len(), "seed {seed}");
+        // Some logs are not open, so no directory lists them.
+        for partition in &mut layout.partitions {
+            if random.random_bool(0.2) {
+                partition.replicas[random.random_range(0..3)].directory = None;
+            }
+        }
+        for path in [None, Some("/disk0")] {
+            let plan = Plan::new(layout.clone(), &drain(0, path, true));
+            check_rules(&plan);
+            let may_be_there = |it: &Replica| {
+                it.broker == BrokerId(0) && (path.is_none() || it.directory.is_none_or(|index| index == 0))
+            };
+            let left = plan.after.partitions.iter().filter(|it| it.replicas.iter().any(may_be_there));
+            assert_eq!(left.count(), plan.obstacles.len(), "seed {seed}");
+        }
     }
 }
 
