@@ -17,8 +17,13 @@ async fn no_command_takes_a_filtered_listing_for_a_complete_one() {
 
     assert_eq!(shell.json("plimsoll status").await["healthy"], false);
     assert!(shell.ok("plimsoll status").await.contains("ACLs may hide others"));
-    for command in ["broker list", "rebalance --dry-run", "partition elect --all", "broker drain 2 --dry-run"]
-    {
+    for command in [
+        "broker list",
+        "rebalance --dry-run",
+        "partition elect --all",
+        "broker drain 2 --dry-run",
+        "transaction list",
+    ] {
         shell.fails(&format!("plimsoll {command}"), "topic payroll: hidden").await;
     }
     let preview = shell.json("plimsoll config set cluster log.retention.ms=1 --dry-run").await;

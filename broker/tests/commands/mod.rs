@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod brokers;
+mod changing_coordinators;
 mod cordons;
 mod groups;
 mod hidden_topics;

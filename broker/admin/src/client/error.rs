@@ -55,6 +55,9 @@ pub enum Error {
     /// The partition is offline.
     #[error("the partition has no leader")]
     NoLeader,
+    /// The brokers do not agree yet on the leader of a coordinator's partition.
+    #[error("its coordinator is changing")]
+    CoordinatorChanging,
     /// The user is not authorized to see everything that the result depends on.
     #[error("some may be hidden, because no ACL allows Describe on the cluster")]
     Hidden,
@@ -103,7 +106,7 @@ impl Error {
             }
             Self::Unreachable(errors) => errors.iter().any(Self::is_retriable),
             Self::Call { cause, .. } => matches!(**cause, CallError::Closed),
-            Self::Timeout { .. } | Self::BrokerDown(_) | Self::NoLeader => true,
+            Self::Timeout { .. } | Self::BrokerDown(_) | Self::NoLeader | Self::CoordinatorChanging => true,
             // Do not retry these errors. Kafka classifies them as retriable, but an admin command should report them
             // to the user immediately.
             Self::Refused {

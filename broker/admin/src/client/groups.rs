@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::ListGroupsRequest;
+use kafka_protocol::messages::{DescribeGroupsRequest, GroupId, ListGroupsRequest};
 use security::acl::Operation;
 use serde::Serialize;
-use wire::ids::BrokerId;
 
-use super::{Admin, Cluster, Error, Guarded, Peer, Results, Route, check};
+use super::listing::Listing;
+use super::{Admin, Error, Guarded, Peer, Results, Route, check, text};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
@@ -44,20 +44,13 @@ pub(crate) struct Group {
 
 impl Group {
     pub(crate) fn is_rebalancing(&self) -> bool {
-        ["preparingrebalance", "completingrebalance", "assigning"]
+        ["preparingrebalance", "completingrebalance", "assigning", "reconciling"]
             .contains(&self.state.to_lowercase().as_str())
     }
 
     pub(crate) fn has_members(&self) -> bool {
         !["empty", "dead"].contains(&self.state.to_lowercase().as_str())
     }
-}
-
-/// The groups or transactions that the coordinators listed.
-pub(crate) struct Listing<T> {
-    pub(crate) found: Vec<T>,
-    /// The errors that may have left the listing incomplete, each with the name of what failed.
-    pub(crate) gaps: Vec<(String, Error)>,
 }
 
 impl Admin {
@@ -74,6 +67,8 @@ impl Admin {
         let send = async |peer: &Peer, names: &[String]| {
             let mut listed: BTreeMap<_, _> =
                 list(peer).await?.into_iter().map(|it| (it.name.clone(), it)).collect();
+            let missing: Vec<_> = names.iter().filter(|name| !listed.contains_key(*name)).collect();
+            check_coordinates(peer, &missing).await?;
             let find = |name: &String| {
                 (name.clone(), listed.remove(name).ok_or(ResponseError::GroupIdNotFound.into()))
             };
@@ -86,43 +81,17 @@ impl Admin {
     pub(crate) async fn may_list_all_groups(&self) -> Result<bool, Error> {
         self.is_allowed(Operation::Describe, Guarded::Cluster).await
     }
+}
 
-    /// Runs `list` on every running broker and merges the results. `topic` is the coordinators' internal topic;
-    /// its offline partitions are reported as gaps in the listing.
-    pub(super) async fn list_at_coordinators<T>(
-        &self,
-        topic: &str,
-        list: impl AsyncFn(&Peer) -> Result<Vec<T>, Error>,
-    ) -> Result<Listing<T>, Error> {
-        let cluster = self.cluster().await?;
-        let mut listing =
-            Listing { found: Vec::new(), gaps: self.missing_coordinators(topic, &cluster).await };
-        for (broker, listed) in self.on_brokers(cluster.running(), list).await {
-            match listed {
-                Ok(found) => listing.found.extend(found),
-                Err(error) => listing.gaps.push((format!("broker {broker}"), error)),
-            }
-        }
-        Ok(listing)
+/// Fails if the broker does not coordinate one of these groups at present. ListGroups omits such a group silently.
+async fn check_coordinates(peer: &Peer, names: &[&String]) -> Result<(), Error> {
+    if names.is_empty() {
+        return Ok(());
     }
-
-    /// Returns an error for each leaderless partition of a coordinator's internal topic, because the groups or
-    /// transactions stored in that partition are missing from every broker's listing.
-    async fn missing_coordinators(&self, topic: &str, cluster: &Cluster) -> Vec<(String, Error)> {
-        let is_running = |leader: BrokerId| cluster.running().any(|broker| broker == leader);
-        match self.topic(topic).await {
-            Ok(topic) => {
-                let offline = topic.partitions.iter().filter(|it| !it.leader.is_some_and(is_running));
-                offline.map(|partition| (partition.name.to_string(), Error::NoLeader)).collect()
-            }
-            Err(error) if error.code() == Some(ResponseError::UnknownTopicOrPartition) => Vec::new(),
-            Err(error) if error.code() == Some(ResponseError::TopicAuthorizationFailed) => {
-                let fenced = cluster.brokers.iter().filter(|broker| broker.is_fenced);
-                fenced.map(|broker| (topic.to_owned(), Error::BrokerDown(broker.id))).collect()
-            }
-            Err(error) => vec![(topic.to_owned(), error)],
-        }
-    }
+    let ids = names.iter().map(|name| GroupId(text(name))).collect();
+    let response = peer.call(DescribeGroupsRequest::default().with_groups(ids)).await?;
+    let mut errors = response.groups.iter().filter_map(|group| check(group.error_code, None).err());
+    errors.find(Error::is_retriable).map_or(Ok(()), Err)
 }
 
 async fn list(peer: &Peer) -> Result<Vec<Group>, Error> {

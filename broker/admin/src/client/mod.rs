@@ -10,6 +10,7 @@ mod error;
 mod group_offsets;
 mod groups;
 mod hidden;
+mod listing;
 mod log_dirs;
 mod members;
 mod move_effects;

@@ -29,6 +29,7 @@ pub struct Partition {
     pub name: TopicPartition,
     /// The leader; `None` while the partition is offline.
     pub leader: Option<BrokerId>,
+    pub(crate) leader_epoch: i32,
     /// The assigned replicas, preferred leader first. Includes both old and new replicas during a reassignment.
     pub replicas: Vec<BrokerId>,
     /// The in-sync replicas.
@@ -130,6 +131,7 @@ fn partition(topic: &TopicName, listed: &DescribeTopicPartitionsResponsePartitio
     Partition {
         name: TopicPartition { topic: topic.clone(), partition: listed.partition_index },
         leader: Some(BrokerId(listed.leader_id.0)).filter(|leader| leader.0 >= 0),
+        leader_epoch: listed.leader_epoch,
         replicas: broker_ids(&listed.replica_nodes),
         isr: broker_ids(&listed.isr_nodes),
         offline: broker_ids(&listed.offline_replicas),

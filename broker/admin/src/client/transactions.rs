@@ -12,7 +12,7 @@ use security::acl::AclFilter;
 use wire::ids::{LeaderEpoch, ProducerEpoch, ProducerId, TopicPartition};
 use wire::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
-use super::groups::Listing;
+use super::listing::Listing;
 use super::{Admin, Error, Peer, Results, Route, by_topic, check, text, topic_name};
 
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
@@ -76,7 +76,8 @@ impl Admin {
             check(response.error_code, None)?;
             Ok(response.transaction_states.iter().map(|state| state.transactional_id.to_string()).collect())
         };
-        let Listing { found: ids, mut gaps } = self.list_at_coordinators(TRANSACTIONS_TOPIC, list).await?;
+        let Listing { found: ids, mut gaps, is_unconfirmed } =
+            self.list_at_coordinators(TRANSACTIONS_TOPIC, list).await?;
 
         let mut found = Vec::new();
         for (id, described) in self.transactions(ids).await {
@@ -87,7 +88,7 @@ impl Admin {
             }
         }
         found.retain(|transaction| is_all || transaction.is_unfinished());
-        Ok(Listing { found, gaps })
+        Ok(Listing { found, gaps, is_unconfirmed })
     }
 
     pub(crate) async fn transactions(

@@ -19,6 +19,12 @@ impl Readers {
         let mut readers = Self::default();
         let Some(listing) = unknown.check("groups", admin.all_groups().await) else { return readers };
         unknown.extend(listing.gaps);
+        if listing.is_unconfirmed {
+            unknown.add(
+                "groups",
+                "a coordinator may be changing, and no ACL allows Describe on __consumer_offsets",
+            );
+        }
         if unknown.check("groups", admin.may_list_all_groups().await) == Some(false) {
             unknown.add("groups", Error::Hidden);
         }

@@ -45,6 +45,9 @@ impl List {
             None => admin.all_topics().await?,
         };
         let mut failures = Failures::default();
+        if self.topic.is_none() {
+            failures.merge(admin.hidden_topics(&topics, admin.cluster().await?.ids()).await);
+        }
         let partitions = topics.iter().flat_map(Topic::partition_names);
         let survey = Survey::take(admin, partitions, self.all, &mut failures).await?;
 
