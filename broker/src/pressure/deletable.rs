@@ -1,14 +1,15 @@
-//! Measures how much a directory lacks, and whether deleting records can bring it back online.
+//! Measures how much a directory lacks, and whether deleting records can free that much.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use storage::{DirectoryStatus, Inodes, LogManager, PartitionLog, State};
+use storage::{DirectoryStatus, Inodes, LogManager, PartitionLog, PendingDeletions, State};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
+use super::advice::usage::Freed;
 use super::report::{DirectoryPressure, PressureReport, Shortage};
 
 /// The timeout for measuring the logs' disk usage, so that a slow disk cannot hold up a disk pressure report.
@@ -19,16 +20,19 @@ impl Pressure {
     /// wanted. Both may need disk I/O.
     pub(crate) async fn detailed_report(&self, wants_shortages: bool) -> PressureReport {
         let mut report = self.report();
-        if wants_shortages {
-            self.add_shortages(&mut report).await;
-        }
+        let mut wanted = if wants_shortages { self.add_shortages(&mut report).await } else { HashMap::new() };
         let statuses = self.logs.directories();
-        let deadline = tokio::time::Instant::now() + MEASURE_TIMEOUT;
-
-        for directory in report.directories.iter_mut().filter(|it| it.is_saturated && !it.has_room_to_return)
-        {
+        for directory in report.directories.iter().filter(|it| it.is_saturated && !it.has_room_to_return) {
             let Some(status) = statuses.iter().find(|it| it.id == Some(directory.id)) else { continue };
-            let is_enough = can_free(&self.logs, missing_bytes(&self.logs, directory.id, status));
+            let bytes = missing_bytes(&self.logs, directory.id, status);
+            let inodes = self.logs.inodes(directory.id).as_ref().map_or(0, missing_inodes);
+            wanted.insert(directory.id, Freed { bytes, inodes });
+        }
+
+        let deadline = tokio::time::Instant::now() + MEASURE_TIMEOUT;
+        for directory in &mut report.directories {
+            let Some(wanted) = wanted.get(&directory.id) else { continue };
+            let is_enough = can_free(&self.logs, directory.id, *wanted);
             // On a timeout, assume that deleting logs would not free enough, so that `plimsoll free` deletes
             // nothing in vain.
             directory.is_full_without_logs =
@@ -37,22 +41,37 @@ impl Pressure {
         report
     }
 
-    /// Fills in the shortage of each directory that is saturated or past its high watermark.
-    async fn add_shortages(&self, report: &mut PressureReport) {
+    /// Fills in the shortage of each directory that is saturated or past its high watermark. Returns the space that
+    /// the logs must give up for each online directory that needs more.
+    async fn add_shortages(&self, report: &mut PressureReport) -> HashMap<DirectoryId, Freed> {
+        let mut wanted = HashMap::new();
         let statuses = self.logs.directories();
         for directory in &mut report.directories {
             // The report is of the last sample, and the directory may have filled since.
             directory.is_saturated |=
                 statuses.iter().any(|it| it.id == Some(directory.id) && it.state == State::Saturated);
-            if directory.is_short() {
-                // A directory that cannot be measured has just stalled or failed, so no deletion would help it.
-                directory.shortage = Some(self.shortage(directory).await.unwrap_or_default());
+            if !directory.is_short() {
+                continue;
+            }
+            // A directory that cannot be measured has just stalled or failed, so no deletion would help it.
+            let pending = self.logs.pending_deletions(directory.id).await;
+            let shortage = pending.and_then(|pending| self.shortage(directory, pending)).unwrap_or_default();
+            directory.shortage = Some(shortage);
+
+            let needed = Freed { bytes: shortage.needed_bytes, inodes: shortage.needed_inodes };
+            if let Some(pending) = pending
+                && !directory.is_saturated
+                && needed != Freed::default()
+            {
+                // The need already allows for expired segments, which are still part of their logs.
+                let expired = Freed { bytes: pending.segment_bytes, inodes: pending.segment_inodes };
+                wanted.insert(directory.id, needed + expired);
             }
         }
+        wanted
     }
 
-    async fn shortage(&self, last: &DirectoryPressure) -> Option<Shortage> {
-        let pending = self.logs.pending_deletions(last.id).await?;
+    fn shortage(&self, last: &DirectoryPressure, pending: PendingDeletions) -> Option<Shortage> {
         let status = self.logs.directories().into_iter().find(|status| status.id == Some(last.id))?;
         let inodes = self.logs.inodes(last.id);
 
@@ -90,59 +109,79 @@ pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &Directo
     logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes))
 }
 
-/// Returns whether deleting the logs of all non-internal topics could free `wanted_bytes`. Logs in every log
-/// directory are counted, because the directories may share a filesystem.
-async fn can_free(logs: &LogManager, wanted_bytes: u64) -> bool {
-    let mut open = logs.partitions();
-    open.retain(|log| !log.topic_partition().topic.is_internal());
+/// Returns whether deleting the logs of all non-internal topics could free `wanted` for a directory. The logs of the
+/// directories that share its space count too.
+async fn can_free(logs: &LogManager, id: DirectoryId, wanted: Freed) -> bool {
+    let open_in = |directories: &[DirectoryId]| {
+        let mut open = logs.partitions();
+        open.retain(|log| {
+            directories.contains(&log.directory()) && !log.topic_partition().topic.is_internal()
+        });
+        open
+    };
     // Try an estimate first, which needs no I/O and is usually enough. It counts a fixed overhead per segment, so if
     // it falls short, there are few enough segments to measure them all below.
-    if open.iter().map(estimated_bytes).sum::<u64>() >= wanted_bytes {
+    let seems_enough = |open: &[PartitionLog]| open.iter().map(estimated_space).sum::<Freed>().covers(wanted);
+    if seems_enough(&open_in(&[id])) {
+        return true;
+    }
+    let Some(mut directories) = logs.directories_sharing_space(id).await else { return false };
+    directories.push(id);
+    let open = open_in(&directories);
+    if seems_enough(&open) {
         return true;
     }
 
-    let mut bytes = unopened_bytes(logs, &open).await;
+    let mut freed = unopened_space(logs, &directories).await;
     for log in &open {
-        if bytes >= wanted_bytes {
+        if freed.covers(wanted) {
             break;
         }
         // Skip a log that cannot be measured: its directory is offline or stalled, so it cannot be deleted either.
         let Ok(usage) = log.usage().await else { continue };
-        bytes += usage.other_bytes + usage.segments.iter().map(|it| it.disk_bytes).sum::<u64>();
+        let segments = usage.segments.iter().map(|it| Freed { bytes: it.disk_bytes, inodes: it.inodes });
+        freed =
+            freed + segments.sum::<Freed>() + Freed { bytes: usage.other_bytes, inodes: usage.other_inodes };
     }
-    bytes >= wanted_bytes
+    freed.covers(wanted)
 }
 
 /// Estimates a log's disk usage without I/O, ignoring preallocation and large producer snapshots.
-fn estimated_bytes(log: &PartitionLog) -> u64 {
+fn estimated_space(log: &PartitionLog) -> Freed {
     /// The allowance per segment for indexes, small producer snapshots and partly used blocks.
     const SEGMENT_OVERHEAD_BYTES: u64 = 32 << 10;
-    log.size_bytes() / 64 * 65 + log.segment_count() as u64 * SEGMENT_OVERHEAD_BYTES
+    /// A segment's records and two indexes.
+    const SEGMENT_INODES: u64 = 3;
+    let segments = log.segment_count() as u64;
+    Freed {
+        bytes: log.size_bytes() / 64 * 65 + segments * SEGMENT_OVERHEAD_BYTES,
+        inodes: segments * SEGMENT_INODES,
+    }
 }
 
-/// The disk usage of non-internal logs that could not be opened for lack of space. Logs with unreadable files are
-/// excluded, because deleting them is never suggested.
-async fn unopened_bytes(logs: &LogManager, open: &[PartitionLog]) -> u64 {
-    let unopenable = logs.unopenable();
-    let mut excluded: HashSet<_> = open.iter().map(PartitionLog::topic_partition).collect();
-    excluded.extend(unopenable.iter().map(|(name, _)| name));
+/// The disk usage of the non-internal logs in `directories` that could not be opened for lack of space. Logs with
+/// unreadable files are excluded, because deleting them is never suggested.
+async fn unopened_space(logs: &LogManager, directories: &[DirectoryId]) -> Freed {
+    let unopenable: HashSet<_> = logs.unopenable().into_iter().map(|(name, _)| name).collect();
     let mut names = logs.names();
-    names.retain(|name| !name.topic.is_internal() && !excluded.contains(name));
+    names.retain(|name| !name.topic.is_internal() && !unopenable.contains(name) && logs.get(name).is_none());
 
     let mut paths = Vec::new();
-    for directory in logs.directories().iter().filter(|it| it.state.accepts_administration() && !it.stalled) {
+    for directory in logs.directories().iter().filter(|it| it.id.is_some_and(|id| directories.contains(&id)))
+    {
         paths.extend(names.iter().map(|name| directory.path.join(name.to_string())));
     }
-    let measure = move || paths.iter().map(|path| allocated_bytes(path)).sum();
-    tokio::task::spawn_blocking(measure).await.unwrap_or(0)
+    let measure = move || paths.iter().map(|path| allocated_space(path)).sum::<Freed>();
+    tokio::task::spawn_blocking(measure).await.unwrap_or_default()
 }
 
-/// The bytes allocated to the files in `directory`, or 0 if it is missing. Files with another hard link are
-/// excluded, because deleting them frees nothing.
-fn allocated_bytes(directory: &Path) -> u64 {
-    let Ok(entries) = directory.read_dir() else { return 0 };
-    let files = entries.filter_map(|entry| entry.ok()?.metadata().ok());
-    files.filter(|file| file.nlink() == 1).map(|file| file.blocks() * 512).sum()
+/// The space of `directory` and its files, or none if it is missing. Files with another hard link are excluded,
+/// because deleting them frees nothing.
+fn allocated_space(directory: &Path) -> Freed {
+    let Ok(entries) = directory.read_dir() else { return Freed::default() };
+    let files = entries.filter_map(|entry| entry.ok()?.metadata().ok()).filter(|file| file.nlink() == 1);
+    let files = files.map(|file| Freed { bytes: file.blocks() * 512, inodes: 1 });
+    files.sum::<Freed>() + Freed { bytes: 0, inodes: 1 }
 }
 
 #[cfg(test)]
@@ -168,6 +207,10 @@ mod tests {
         LogManager::start(config).await.unwrap()
     }
 
+    async fn can_free_bytes(logs: &LogManager, bytes: u64) -> bool {
+        can_free(logs, logs.directories()[0].id.unwrap(), Freed::bytes(bytes)).await
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn preallocation_and_snapshots_count_unless_the_topic_is_internal() {
         let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
@@ -180,12 +223,16 @@ mod tests {
             let config = LogConfig { preallocate: true, segment_bytes: 4 * MIB, ..LogConfig::default() };
             logs.create(&partition, Placement::Any, config).await.unwrap();
         }
-        assert!(can_free(&logs, 4 * MIB).await);
-        assert!(!can_free(&logs, 5 * MIB).await);
+        assert!(can_free_bytes(&logs, 4 * MIB).await);
+        assert!(!can_free_bytes(&logs, 5 * MIB).await);
 
         let snapshot = disk.path().join("t-0/00000000000000000000.snapshot");
         std::fs::write(snapshot, vec![1; 2 * MIB as usize]).unwrap();
-        assert!(can_free(&logs, 6 * MIB).await);
+        assert!(can_free_bytes(&logs, 6 * MIB).await);
+
+        let id = logs.directories()[0].id.unwrap();
+        assert!(can_free(&logs, id, Freed { bytes: 0, inodes: 3 }).await);
+        assert!(!can_free(&logs, id, Freed { bytes: 0, inodes: 100 }).await);
         logs.stop(None).await;
     }
 
@@ -202,8 +249,8 @@ mod tests {
 
         let logs = start(&disk).await;
         assert!(logs.partitions().is_empty());
-        assert!(can_free(&logs, 2 * MIB).await);
-        assert!(!can_free(&logs, 3 * MIB).await);
+        assert!(can_free_bytes(&logs, 2 * MIB).await);
+        assert!(!can_free_bytes(&logs, 3 * MIB).await);
         logs.stop(None).await;
     }
 }

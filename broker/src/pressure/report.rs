@@ -91,8 +91,9 @@ pub(crate) struct DirectoryPressure {
     /// Whether the directory is still saturated, but has enough free bytes and inodes to come back online.
     #[serde(default)]
     pub(crate) has_room_to_return: bool,
-    /// Whether the directory would stay saturated even if all logs were deleted, because other files fill the
-    /// disk. Computed only in response to a [`PressureRequest`].
+    /// Whether the directory would stay saturated, or else past its high watermark, even if all logs were deleted,
+    /// because other files fill the disk. Computed only in response to a [`PressureRequest`], and for an online
+    /// directory only together with its `shortage`.
     #[serde(default)]
     pub(crate) is_full_without_logs: bool,
     /// Present only if the request asks for it, and the directory is saturated or past its high watermark.

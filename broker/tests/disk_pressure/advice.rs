@@ -108,7 +108,7 @@ async fn each_deletion_frees_the_predicted_bytes_of_a_saturated_directory() {
     assert_eq!(follow(&cluster, disk, "whole_topic", "a.b").await, json!([{"group": "fast", "records": 10}]));
     assert!(disk.path().join("a-b-0").exists(), "a dot in a name matches no other topic");
     leave_free(disk, MIB);
-    follow(&cluster, disk, "oldest_records", "compacted").await;
+    follow(&cluster, disk, "all_records", "compacted").await;
     let advice = stdout(log_dirs(cluster.address(1), &["--advise"]).await);
     assert!(
         advice.contains("alone for its min.compaction.lag.ms") && !advice.contains("Compact compacted"),

@@ -10,6 +10,7 @@ mod destruction;
 mod early_deletion;
 mod forecast;
 mod free;
+mod free_limits;
 mod inodes;
 mod moves;
 pub(crate) mod remedies;

@@ -1,4 +1,4 @@
-//! What slows a move of replicas down, and which writes it stops.
+//! What slows a move of replicas down, which writes it stops, and which disks it fills.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,6 +102,42 @@ impl Admin {
             }
         }
         warnings.lines()
+    }
+
+    /// Warns of the brokers that have less free space than the new replicas of `targets` take. On a broker that
+    /// `directories` names, only that directory counts. A broker that does not respond is left out.
+    pub(crate) async fn disks_filled_by(
+        &self,
+        targets: &BTreeMap<TopicPartition, Vec<BrokerId>>,
+        sources: impl IntoIterator<Item = BrokerId>,
+        directories: &BTreeMap<BrokerId, String>,
+    ) -> Vec<String> {
+        let brokers: BTreeSet<_> = targets.values().flatten().copied().chain(sources).collect();
+        let described = self.log_dirs(brokers).await;
+        let mut largest = BTreeMap::<&TopicPartition, u64>::new();
+        for replica in described.values().flatten().flatten().flat_map(|directory| &directory.replicas) {
+            let size = largest.entry(&replica.partition).or_default();
+            *size = replica.size_bytes.max(*size);
+        }
+
+        let mut warnings = Vec::new();
+        for (broker, all) in &described {
+            let Ok(all) = all else { continue };
+            let usable = all.iter().filter(|it| directories.get(broker).is_none_or(|path| *path == it.path));
+            let present: BTreeSet<_> =
+                usable.clone().flat_map(|it| &it.replicas).map(|it| &it.partition).collect();
+            let incoming = targets.iter().filter(|(name, to)| to.contains(broker) && !present.contains(name));
+            let incoming_bytes: u64 = incoming.filter_map(|(name, _)| largest.get(name)).sum();
+            let free_bytes: u64 = usable.filter_map(|directory| directory.usable_bytes).sum();
+            if incoming_bytes > free_bytes {
+                warnings.push(format!(
+                    "Broker {broker} has {} free for {} of new replicas, so the move would fill its disk.",
+                    bytes(free_bytes),
+                    bytes(incoming_bytes)
+                ));
+            }
+        }
+        warnings
     }
 }
 

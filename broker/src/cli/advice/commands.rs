@@ -51,6 +51,12 @@ impl Invocation {
             && (self.name != "log-dirs" || self.connection == other.connection)
     }
 
+    /// The command that cancels the move of `partition`, with the connection options of this one.
+    pub(in crate::cli) fn cancellation(&self, partition: &TopicPartition) -> Self {
+        let style = Style { connection: &self.connection, is_for_script: false };
+        Self::new("partition cancel", &style, []).on(partition.to_string())
+    }
+
     fn new(name: &'static str, style: &Style<'_>, arguments: impl IntoIterator<Item = String>) -> Self {
         Self {
             name,
@@ -140,7 +146,7 @@ pub(super) fn invocation(remedy: &Remedy, records_max: Option<u64>, style: &Styl
     let topic = &remedy.topic;
     let log_dirs = |option: String| Invocation::new("log-dirs", style, [option]);
     match &remedy.action {
-        Action::Move { partition, target, replicas } => {
+        Action::Move { partition, target, replicas, .. } => {
             let directory = format!("--directory={}={}", target.broker, target.path.display());
             Invocation::new("partition move", style, [format!("--replicas={}", list(replicas)), directory])
                 .on(format!("{topic}-{partition}"))

@@ -25,6 +25,8 @@ pub(in crate::cli) struct Facts {
     pub(super) reassignments: HashMap<TopicPartition, Reassignment>,
     /// The brokers whose directories are all cordoned.
     pub(super) cordoned: BTreeSet<BrokerId>,
+    /// The size of each partition's largest replica.
+    pub(super) largest_bytes: HashMap<TopicPartition, u64>,
     targets: Targets,
     holds: Holds,
 }
@@ -41,14 +43,21 @@ impl Facts {
             racks: cluster.brokers.iter().filter_map(|it| Some((it.id, it.rack.clone()?))).collect(),
             ..Targets::default()
         };
-        let described = admin.log_dirs(cluster.running()).await.into_iter();
-        let cordoned = described.filter(|(_, all)| all.as_ref().is_ok_and(LogDir::are_all_cordoned));
+        let described = admin.log_dirs(cluster.running()).await;
+        let mut largest_bytes = HashMap::<TopicPartition, u64>::new();
+        for replica in described.values().flatten().flatten().flat_map(|directory| &directory.replicas) {
+            let largest = largest_bytes.entry(replica.partition.clone()).or_default();
+            *largest = replica.size_bytes.max(*largest);
+        }
+        let cordoned =
+            described.into_iter().filter(|(_, all)| all.as_ref().is_ok_and(LogDir::are_all_cordoned));
         let holds = admin.held_movements().await.ok().and_then(|held| Holds::parse(&held).ok());
         Ok(Self {
             inventory: Inventory::of_groups(admin).await,
             reassignments: reassignments(admin, &topics).await.unwrap_or_default(),
             topics,
             cordoned: cordoned.map(|(broker, _)| broker).collect(),
+            largest_bytes,
             targets,
             holds: holds.unwrap_or_default(),
         })

@@ -79,7 +79,10 @@ impl<'a, 'b> Draft<'a, 'b> {
         }
         let partitions =
             self.topics.iter().filter_map(|name| facts.topics.get(name)).flat_map(|it| &it.partitions);
+        let largest_bytes =
+            facts.largest_bytes.iter().filter(|(name, _)| self.topics.contains(name.topic.as_str()));
         let mut snapshot = Snapshot {
+            largest_bytes: largest_bytes.map(|(name, bytes)| (name.clone(), *bytes)).collect(),
             replicas: self.measure(facts).await?,
             assignments: partitions.map(|it| (it.name.clone(), it.replicas.clone())).collect(),
             targets: facts.targets_for(BrokerId(broker.report.broker)),

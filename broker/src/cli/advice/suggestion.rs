@@ -84,7 +84,7 @@ impl Suggestion {
     }
 
     pub(in crate::cli) const fn trim(&self) -> Option<&Trim> {
-        if let Action::Trim(trim) = &self.action { Some(trim) } else { None }
+        self.action.trim()
     }
 
     /// The freed size, formatted for display.

@@ -49,10 +49,14 @@ pub(super) struct Disk {
     pub(super) is_relieved: bool,
     pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) has_room_to_return: bool,
-    /// Whether non-log files would keep the disk full even if all records were deleted.
+    /// Whether non-log files would keep it saturated, or else past its high watermark, even if
+    /// all records were deleted.
     pub(super) is_full_without_logs: bool,
     /// Whether `plimsoll hold` keeps the directory from coming back online.
     pub(super) is_return_held: bool,
+    /// The bytes that it can take before it reaches its high watermark, if its broker has measured them.
+    #[serde(skip)]
+    pub(super) room_bytes: Option<u64>,
     #[serde(skip)]
     pub(super) remote_storage_problem: Option<String>,
 }
@@ -98,6 +102,7 @@ impl Disk {
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
                 is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),
                 is_return_held: broker.pressure.is_return_held,
+                room_bytes: measured.map(|it| it.room_bytes(it.watermarks.high_free_bytes)),
                 remote_storage_problem: remote.and_then(|it| it.problem()).map(str::to_owned),
             }
         });

@@ -1,6 +1,7 @@
 //! `plimsoll free`
 
 mod disks;
+mod merge;
 mod outlook;
 mod policy;
 mod run;
@@ -8,6 +9,7 @@ mod screen;
 mod survey;
 mod watch;
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use admin::client::Options;
@@ -77,6 +79,7 @@ impl Free {
             survey: Survey::default(),
             applied: Vec::new(),
             planned: Vec::new(),
+            supplied: HashSet::new(),
         };
         run.look().await?;
         let before = run.survey.directories.clone();

@@ -51,6 +51,11 @@ impl Policy {
         self.allowances.get(&disk.place) == Some(&Freed::default())
     }
 
+    /// The directories that have had enough.
+    pub(super) fn supplied(&self, disks: &[Disk]) -> HashSet<Place> {
+        disks.iter().filter(|disk| self.has_had_enough(disk)).map(|disk| disk.place.clone()).collect()
+    }
+
     /// Returns the work that has to end before anything else is tried. Each is returned once.
     pub(super) fn take_work(&mut self, work: &[UnderWay], disks: &[Disk]) -> Vec<UnderWay> {
         let key = |work: &UnderWay| (work.gain.place.clone(), work.topic.clone(), work.kind);
@@ -65,7 +70,8 @@ impl Policy {
         due
     }
 
-    /// Picks among the `options` of the lowest risk the first that is enough for a directory, or else the first.
+    /// Picks among the `options` of the lowest risk the first that is enough for a directory, or else the first. Among
+    /// moves it picks the smallest that is enough, because space returns only when a move is complete.
     pub(super) fn pick<'a>(&self, options: &'a [Choice], disks: &[Disk]) -> Option<&'a Choice> {
         let served = |choice: &'a Choice| {
             let gains = choice.directories.iter().filter_map(|gain| Some((gain, gain.disk(disks)?)));
@@ -83,12 +89,23 @@ impl Policy {
                 && served(choice).next().is_some()
         });
 
-        let first = permitted.clone().min_by_key(|choice| self.risk_of(&choice.suggestion))?;
-        let risk = self.risk_of(&first.suggestion);
-        if risk == Risk::Lossless {
+        // Within a risk, the keys of compacted topics go last.
+        let harm = |choice: &Choice| {
+            let suggestion = &choice.suggestion;
+            (self.risk_of(suggestion), suggestion.trim().is_some_and(|trim| trim.is_only_compacted))
+        };
+        let first = permitted.clone().min_by_key(|choice| harm(choice))?;
+        if copied_bytes(first).is_some() {
+            let enough = permitted.filter(|choice| {
+                copied_bytes(choice).is_some()
+                    && served(choice).any(|(gain, disk)| gain.freed().covers(disk.needed().and_part(2)))
+            });
+            return Some(enough.min_by_key(|choice| copied_bytes(choice)).unwrap_or(first));
+        }
+        if first.suggestion.risk == Risk::Lossless {
             return Some(first);
         }
-        let mut alike = permitted.filter(|choice| self.risk_of(&choice.suggestion) == risk);
+        let mut alike = permitted.filter(|choice| harm(choice) == harm(first));
         let enough =
             alike.find(|choice| served(choice).any(|(gain, disk)| gain.freed().covers(disk.needed())));
         Some(enough.unwrap_or(first))
@@ -115,7 +132,10 @@ impl Policy {
             && suggestion.trim().is_some_and(|trim| trim.leaves_no_record)
             && gain.freed_bytes > 2 * disk.needed_bytes
             && disk.needed_inodes == 0;
-        is_worthwhile && !is_premature && !disk.is_full_without_logs
+        // A stray log is not among the logs that were found to be too small.
+        let is_in_vain =
+            disk.is_full_without_logs && !(risk == Risk::StrayLog && gain.freed().covers(disk.needed()));
+        is_worthwhile && !is_premature && !is_in_vain
     }
 
     pub(super) fn note_taken(&mut self, choice: &Choice, disks: &[Disk]) {
@@ -179,6 +199,11 @@ impl Policy {
         disks.retain(|disk| self.must_get_space(disk));
         (steps, disks)
     }
+}
+
+/// The bytes that an option copies, if it is a move.
+const fn copied_bytes(choice: &Choice) -> Option<u64> {
+    if let Action::Move { copied_bytes, .. } = &choice.suggestion.action { Some(*copied_bytes) } else { None }
 }
 
 /// The partitions that an option trims.
@@ -260,8 +285,15 @@ mod tests {
 
     #[test]
     fn no_unread_record_is_deleted_if_all_would_not_be_enough() {
-        let disks = [Disk { is_full_without_logs: true, ..disk("saturated") }];
-        assert_eq!(steps(Risk::WholeTopic, &disks), ["ConsumedRecords a"]);
+        for state in ["saturated", "online"] {
+            let disks = [Disk { is_full_without_logs: true, ..disk(state) }];
+            assert_eq!(steps(Risk::WholeTopic, &disks), ["ConsumedRecords a"]);
+
+            let strays =
+                [2, 20].map(|mib| choice(Risk::StrayLog, "a", Action::DeleteStray("/s".into()), mib * MIB));
+            let policy = Policy::new(Risk::StrayLog, &disks);
+            assert!(policy.pick(&strays[..1], &disks).is_none() && policy.pick(&strays, &disks).is_some());
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Runs commands that free space, chosen by the operator or automatically, until the log directories have enough.
 
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
@@ -8,13 +9,14 @@ use anyhow::{Context as _, ensure};
 use tokio::process::Command;
 use wire::ids::TopicPartition;
 
-use super::disks::Disk;
+use super::disks::{Disk, Place};
 use super::policy::{Policy, is_deletion};
 use super::screen::Screen;
 use super::survey::{Choice, Survey, UnderWay};
-use super::watch::{self, Expected};
+use super::watch::{self, End, Expected};
 use super::{CHILD_VARIABLE, Free};
-use crate::cli::{advice, describe};
+use crate::cli::advice::{self, Invocation};
+use crate::cli::describe;
 use crate::pressure::advice::{Action, Risk, TOPICS_MAX, WorkKind};
 
 /// A path to the running executable that works even if the binary was deleted or replaced.
@@ -32,6 +34,8 @@ pub(super) struct Run<'a> {
     pub(super) survey: Survey,
     pub(super) applied: Vec<Choice>,
     pub(super) planned: Vec<Choice>,
+    /// The directories for which an unattended run has deleted enough.
+    pub(super) supplied: HashSet<Place>,
 }
 
 impl Run<'_> {
@@ -50,7 +54,7 @@ impl Run<'_> {
 
     async fn take_survey(&self, largest: usize) -> anyhow::Result<Survey> {
         let is_for_script = advice::is_for_script(self.free.output.is_json());
-        Survey::take(self.admin, is_for_script, &self.free.topic, largest).await
+        Survey::take(self.admin, is_for_script, &self.free.topic, largest, &self.supplied).await
     }
 
     fn show(&self, shows_commands: bool) {
@@ -125,6 +129,7 @@ impl Run<'_> {
             }
 
             policy.note_taken(&choice, &self.survey.directories);
+            self.supplied = policy.supplied(&self.survey.directories);
             // Stop if the command fails. Continuing could run a destructive command only because a harmless one
             // failed.
             self.apply(choice).await?;
@@ -136,7 +141,9 @@ impl Run<'_> {
             self.show(true);
         }
         if risk_max >= Risk::OldestRecords {
-            self.ensure_none(|disk| disk.is_full_without_logs, "deleting every record would not be enough")?;
+            let is_in_vain =
+                |disk: &Disk| disk.is_full_without_logs && (disk.is_full() || policy.must_get_space(disk));
+            self.ensure_none(is_in_vain, "deleting every record would not be enough")?;
         }
         self.ensure_none(
             |disk| policy.must_get_space(disk) && policy.has_had_enough(disk),
@@ -235,16 +242,7 @@ impl Run<'_> {
             ensure!(consent.confirm("Run it?").await?, "a dry run takes no option");
         }
 
-        let mut command = Command::new(OWN_PROGRAM);
-        command
-            .arg0("plimsoll")
-            .args(suggestion.invocation.words(consent.is_agreed()))
-            .env(CHILD_VARIABLE, "1");
-        if output.is_json() {
-            command.stdout(std::io::stderr());
-        }
-        let status = command.status().await.with_context(|| format!("starting `{line}`"))?;
-        ensure!(status.success(), "`{line}` did not succeed");
+        self.execute(&suggestion.invocation).await?;
 
         let disks = &self.survey.directories;
         let mut expected = Expected {
@@ -255,12 +253,35 @@ impl Run<'_> {
         // An online directory keeps deleted files for minutes, but its need allows for them at once.
         let is_awaited = |disk: &Disk| disk.is_full() || (disk.is_short() && !is_deletion(suggestion.risk));
         expected.gains.retain(|gain| !suggestion.releases_hold() && gain.disk(disks).is_some_and(is_awaited));
-        if let Action::Move { partition, .. } = suggestion.action {
-            expected.moved.insert(TopicPartition::new(&suggestion.topic, partition));
+        if let Action::Move { partition, target, .. } = &suggestion.action {
+            expected.moved.insert(TopicPartition::new(&suggestion.topic, *partition));
+            expected.target = Some(Place { broker: target.broker.0, path: target.path.clone() });
         }
         self.applied.push(choice.clone());
-        watch::until_freed(self.admin, &expected, disks, *wait).await?;
+        if watch::until_freed(self.admin, &expected, disks, *wait).await? == End::TargetLacksRoom {
+            for partition in &expected.moved {
+                let cancellation = suggestion.invocation.cancellation(partition);
+                output.text(format_args!(
+                    "The target has no room for the rest of {partition} below its high watermark.\n$ {}",
+                    cancellation.line(false)
+                ));
+                self.execute(&cancellation).await?;
+            }
+        }
         output.text("\n");
+        Ok(())
+    }
+
+    async fn execute(&self, invocation: &Invocation) -> anyhow::Result<()> {
+        let is_agreed = self.free.consent.is_agreed();
+        let line = invocation.line(is_agreed);
+        let mut command = Command::new(OWN_PROGRAM);
+        command.arg0("plimsoll").args(invocation.words(is_agreed)).env(CHILD_VARIABLE, "1");
+        if self.free.output.is_json() {
+            command.stdout(std::io::stderr());
+        }
+        let status = command.status().await.with_context(|| format!("starting `{line}`"))?;
+        ensure!(status.success(), "`{line}` did not succeed");
         Ok(())
     }
 

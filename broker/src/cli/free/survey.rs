@@ -1,7 +1,7 @@
 //! Collects the suggested ways to free space on every broker, and merges those that are alike.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use admin::client::Admin;
 use admin::terminal::Failures;
@@ -9,6 +9,7 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use super::disks::{self, Disk, Place};
+use super::merge::{Merged, merge};
 use crate::cli::advice::{self, Style, Suggestion};
 use crate::cli::describe;
 use crate::pressure::advice::usage::Freed;
@@ -60,15 +61,6 @@ pub(super) struct Note {
     pub(super) text: String,
 }
 
-/// A remedy for one or more directories.
-struct Merged {
-    remedy: Remedy,
-    /// The options that connect to the broker of the first directory.
-    connection: Vec<String>,
-    are_inodes_short: bool,
-    directories: Vec<Gain>,
-}
-
 impl Gain {
     fn new(place: &Place, freed: Freed) -> Self {
         Self { place: place.clone(), freed_bytes: freed.bytes, freed_inodes: freed.inodes }
@@ -85,18 +77,20 @@ impl Gain {
 
 impl Survey {
     /// Surveys the `largest` topics of each directory. If there are `topics`, it lists only the options for them.
+    /// `supplied` are the directories for which enough has been deleted.
     pub(super) async fn take(
         admin: &Admin,
         is_for_script: bool,
         topics: &[String],
         largest: usize,
+        supplied: &HashSet<Place>,
     ) -> anyhow::Result<Self> {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
         let (facts, advised) = advice::gather(admin, &brokers, topics, largest).await?;
 
-        let mut merged = Vec::<Merged>::new();
+        let mut remedies = Vec::new();
         for (broker, advised) in brokers.iter().zip(advised) {
             let id = broker.report.broker;
             let connection = broker.client.connection();
@@ -119,21 +113,16 @@ impl Survey {
                 let is_wanted = |it: &Remedy| {
                     topics.is_empty() || topics.contains(&it.topic) || it.action == Action::ReleaseHold
                 };
-                for remedy in advice.remedies.into_iter().filter(is_wanted) {
-                    let gain = Gain::new(&place, remedy.freed);
-                    match merged.iter_mut().find_map(|it| it.remedy.absorb(&remedy).then_some(it)) {
-                        Some(alike) => alike.directories.push(gain),
-                        None => merged.push(Merged {
-                            remedy,
-                            connection: connection.clone(),
-                            are_inodes_short,
-                            directories: vec![gain],
-                        }),
-                    }
-                }
+                remedies.extend(advice.remedies.into_iter().filter(is_wanted).map(|remedy| Merged {
+                    directories: vec![Gain::new(&place, remedy.freed)],
+                    remedy,
+                    connection: connection.clone(),
+                    are_inodes_short,
+                }));
             }
         }
 
+        let mut merged = merge(remedies, &survey.directories, supplied);
         merged.sort_by_cached_key(|it| (it.remedy.rank(&facts.inventory), Reverse(it.remedy.freed.bytes)));
         let options =
             merged.into_iter().map(async |Merged { remedy, connection, are_inodes_short, directories }| {

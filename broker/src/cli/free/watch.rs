@@ -7,7 +7,7 @@ use admin::client::Admin;
 use admin::terminal::{Progress, bytes, count, duration, printable};
 use wire::ids::TopicPartition;
 
-use super::disks::{self, Disk};
+use super::disks::{self, Disk, Place};
 use super::survey::Gain;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -24,7 +24,24 @@ pub(super) struct Expected {
     /// At most one for each directory.
     pub(super) gains: Vec<Gain>,
     pub(super) moved: BTreeSet<TopicPartition>,
+    /// The directory that `moved` goes to, if the wait is to end when that has no room for the rest.
+    pub(super) target: Option<Place>,
     pub(super) is_uploading: bool,
+}
+
+/// Why a wait has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// The space has arrived, or no more of it does.
+    Settled,
+    TargetLacksRoom,
+}
+
+/// The progress of the moves that are waited for.
+#[derive(Clone, Copy)]
+struct Copying {
+    copied_bytes: u64,
+    total_bytes: u64,
 }
 
 /// Waits until the directories have enough space or have gained what is expected. After `timeout` without progress,
@@ -34,7 +51,7 @@ pub(super) async fn until_freed(
     expected: &Expected,
     before: &[Disk],
     timeout: Duration,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<End> {
     let gains: Vec<_> = expected.gains.iter().filter_map(|gain| Some((gain, gain.disk(before)?))).collect();
     let promised_bytes = gains.iter().map(|(gain, _)| gain.freed_bytes).sum();
     let mut progress = Progress::default();
@@ -47,7 +64,7 @@ pub(super) async fn until_freed(
         };
         let waiting: Vec<_> = gains.iter().filter(is_waiting).collect();
         if waiting.is_empty() {
-            return Ok(());
+            return Ok(End::Settled);
         }
 
         let freed = |gain: &Gain, before: &Disk| {
@@ -57,7 +74,14 @@ pub(super) async fn until_freed(
             })
         };
         let freed_bytes = gains.iter().map(|(gain, before)| freed(gain, before)).sum();
-        let (copied_bytes, mut obstacles) = moves(admin, &expected.moved).await?;
+        let (copying, mut obstacles) = moves(admin, &expected.moved).await?;
+        let target = now.iter().find(|disk| Some(&disk.place) == expected.target.as_ref());
+        if let Some(copying) = copying
+            && let Some(room_bytes) = target.and_then(|disk| disk.room_bytes)
+            && copying.total_bytes.saturating_sub(copying.copied_bytes) > room_bytes
+        {
+            return Ok(End::TargetLacksRoom);
+        }
         if expected.is_uploading {
             let problems =
                 waiting.iter().filter_map(|(gain, _)| gain.disk(&now)?.remote_storage_problem.as_ref());
@@ -66,10 +90,10 @@ pub(super) async fn until_freed(
             );
         }
         let cause = String::from_iter(obstacles.iter().map(|obstacle| format!("; {obstacle}")));
-        activity.observe(freed_bytes + copied_bytes.unwrap_or(0));
-        progress.show(&match copied_bytes {
-            Some(copied_bytes) => {
-                format!("Copied {} of {}{cause}", bytes(copied_bytes), bytes(promised_bytes))
+        activity.observe(freed_bytes + copying.map_or(0, |it| it.copied_bytes));
+        progress.show(&match copying {
+            Some(Copying { copied_bytes, total_bytes }) => {
+                format!("Copied {} of {}{cause}", bytes(copied_bytes), bytes(total_bytes))
             }
             None => format!("Freed {} of {}{cause}", bytes(freed_bytes), bytes(promised_bytes)),
         });
@@ -77,8 +101,8 @@ pub(super) async fn until_freed(
         let has_arrived = waiting
             .iter()
             .all(|(gain, before)| freed(gain, before) + NOISE_BYTES >= gain.freed_bytes / 10 * 9);
-        if has_arrived && copied_bytes.is_none() && activity.changed_at.elapsed() >= STEADY {
-            return Ok(());
+        if has_arrived && copying.is_none() && activity.changed_at.elapsed() >= STEADY {
+            return Ok(End::Settled);
         }
         if activity.grown_at.elapsed() >= timeout {
             drop(progress);
@@ -88,7 +112,7 @@ pub(super) async fn until_freed(
                 bytes(promised_bytes),
                 duration(timeout)
             );
-            return Ok(());
+            return Ok(End::Settled);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -119,19 +143,22 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
     Ok(false)
 }
 
-/// The bytes that the moves of `partitions` have copied, if any is in progress, and what holds them up.
+/// The progress of the moves of `partitions`, if any is under way, and what holds them up.
 async fn moves(
     admin: &Admin,
     partitions: &BTreeSet<TopicPartition>,
-) -> anyhow::Result<(Option<u64>, Vec<String>)> {
+) -> anyhow::Result<(Option<Copying>, Vec<String>)> {
     if partitions.is_empty() {
         return Ok((None, Vec::new()));
     }
     let moves = admin.moves().await?;
     let copies = moves.copies.iter().filter(|copy| partitions.contains(&copy.partition));
     let is_moving = partitions.iter().any(|partition| moves.includes(partition));
-    let copied_bytes = is_moving.then(|| copies.map(|copy| copy.copied_bytes).sum());
-    Ok((copied_bytes, admin.move_obstacles(&moves, |name| partitions.contains(name)).await))
+    let copying = Copying {
+        copied_bytes: copies.clone().map(|copy| copy.copied_bytes).sum(),
+        total_bytes: copies.map(|copy| copy.total_bytes).sum(),
+    };
+    Ok((is_moving.then_some(copying), admin.move_obstacles(&moves, |name| partitions.contains(name)).await))
 }
 
 /// Tracks when a byte count last changed and when it last reached a new maximum.

@@ -37,6 +37,8 @@ pub(crate) struct Snapshot {
     pub(crate) replicas: Vec<ReplicaUsage>,
     /// The brokers of every partition of those topics.
     pub(crate) assignments: BTreeMap<TopicPartition, Vec<BrokerId>>,
+    /// The size of the largest replica of each of those partitions, on any broker.
+    pub(crate) largest_bytes: BTreeMap<TopicPartition, u64>,
     /// The log directories that could receive replicas from the broker.
     pub(crate) targets: Targets,
     /// The brokers that no assignment may name, because their directories are all cordoned.
@@ -136,7 +138,7 @@ impl Snapshot {
         // state.
         let (internal, here): (Vec<_>, Vec<_>) =
             self.replicas.iter().filter(is_here).partition(|it| is_internal(&it.topic));
-        let mut advice = Advice { remedies: self.moves(directory, here.clone()), ..Advice::default() };
+        let mut advice = Advice { remedies: self.moves(directory, here.clone(), need), ..Advice::default() };
         advice.work.push(Work::new(WorkKind::Deletion, "", need.deleted_bytes));
         if advice.remedies.is_empty() && !here.iter().all(|it| self.holders.is_moving(&it.name())) {
             advice.notes.push(Note::NoRoomElsewhere);
@@ -180,8 +182,9 @@ impl Snapshot {
         advice
     }
 
-    /// Suggests moving the largest replicas, such that the targets have room for all the moves together.
-    fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>) -> Vec<Remedy> {
+    /// Suggests moving the smallest replica that is enough, and the largest ones, such that the targets have room for
+    /// all the moves together.
+    fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>, need: Need) -> Vec<Remedy> {
         let source = self.targets.source;
         let mut targets = self.targets.leaving(directory);
         here.retain(|replica| {
@@ -190,12 +193,20 @@ impl Snapshot {
                 && replica.damage.is_empty()
                 && !self.holders.is_moving(&replica.name())
         });
-        here.sort_by_key(|replica| Reverse(replica.space().bytes));
-        let plan = |replica: &ReplicaUsage| {
+        // A new replica grows to the size of the leader's log, however far this one has fallen behind.
+        let copied_bytes = |replica: &ReplicaUsage| {
+            let largest_bytes = self.largest_bytes.get(&replica.name()).copied().unwrap_or(0);
+            replica.space().bytes.max(replica.size_bytes()).max(largest_bytes)
+        };
+        let mut plan = |replica: &ReplicaUsage| {
             let partition = replica.name();
             let replicas = self.assignments.get(&partition).filter(|ids| ids.contains(&source))?.clone();
-            let candidate =
-                Candidate { partition, bytes: replica.space().bytes.max(replica.size_bytes()), replicas };
+            let candidate = Candidate {
+                partition,
+                bytes: copied_bytes(replica),
+                freed_bytes: replica.space().bytes,
+                replicas,
+            };
             let target = targets.reserve(&candidate)?;
             if target.broker != source
                 && candidate.replicas.iter().any(|id| *id != source && self.cordoned.contains(id))
@@ -204,9 +215,24 @@ impl Snapshot {
             }
             let replicas =
                 candidate.replicas.iter().map(|id| if *id == source { target.broker } else { *id }).collect();
-            let action = Action::Move { partition: replica.partition, target, replicas };
+            let action = Action::Move {
+                partition: replica.partition,
+                target,
+                replicas,
+                copied_bytes: candidate.bytes,
+            };
             Some(Remedy::new(Risk::Lossless, &replica.topic, action, replica.space()))
         };
-        here.into_iter().filter_map(plan).take(MOVES_MAX).collect()
+
+        let mut smallest = None;
+        if need.goal() != Freed::default() {
+            here.sort_by_cached_key(|replica| copied_bytes(replica));
+            let mut enough = here.iter().filter(|replica| replica.space().covers(need.goal()));
+            smallest = enough.find_map(|replica| Some((replica.name(), plan(replica)?)));
+        }
+        let (name, smallest) = smallest.unzip();
+        here.retain(|replica| Some(replica.name()) != name);
+        here.sort_by_cached_key(|replica| Reverse(replica.space().bytes));
+        smallest.into_iter().chain(here.into_iter().filter_map(plan)).take(MOVES_MAX).collect()
     }
 }

@@ -35,6 +35,8 @@ pub(crate) enum Action {
         partition: i32,
         target: Target,
         replicas: Vec<BrokerId>,
+        /// The space that the new replica takes once it has caught up.
+        copied_bytes: u64,
     },
     /// Cancels the move of a replica into the directory.
     CancelMove {
@@ -60,6 +62,12 @@ pub(crate) enum Action {
     },
     /// Deletes a topic with these partitions.
     DeleteTopic(Vec<i32>),
+}
+
+impl Action {
+    pub(crate) const fn trim(&self) -> Option<&Trim> {
+        if let Self::Trim(trim) = self { Some(trim) } else { None }
+    }
 }
 
 /// A deletion of the oldest records of some partitions.
@@ -127,21 +135,26 @@ impl Remedy {
         }
     }
 
-    /// The key that puts remedies in order: by risk, then those that undo an operator's action, then by loss.
-    pub(crate) fn rank(&self, inventory: &Inventory) -> (Risk, bool, u64) {
+    /// The key that puts remedies in order: by risk, then those that undo an operator's action, then those that
+    /// leave every key of a compacted topic, then by loss.
+    pub(crate) fn rank(&self, inventory: &Inventory) -> (Risk, bool, bool, u64) {
         let is_undoing = matches!(self.action, Action::CancelMove { .. } | Action::ReleaseHold);
-        (self.risk, !is_undoing, self.loss(inventory).records_max().unwrap_or(u64::MAX))
+        let deletes_keys = self.action.trim().is_some_and(|trim| trim.is_only_compacted);
+        (self.risk, !is_undoing, deletes_keys, self.loss(inventory).records_max().unwrap_or(u64::MAX))
     }
 
     /// Takes in the same remedy for another directory, and returns whether it is one. Two trims are alike only if
-    /// they have the same partitions: one of others may be unnecessary once the first is done.
+    /// they have the same partitions: one of others may be unnecessary once the first is done. The result has the
+    /// higher offsets of the two.
     pub(crate) fn absorb(&mut self, other: &Self) -> bool {
         if (self.risk, &self.topic) != (other.risk, &other.topic) {
             return false;
         }
         match (&mut self.action, &other.action) {
             (Action::Trim(own), Action::Trim(theirs))
-                if own.is_emptying == theirs.is_emptying && own.offsets.keys().eq(theirs.offsets.keys()) =>
+                if own.is_emptying == theirs.is_emptying
+                    && (own.is_emptying || own.leaves_no_record == theirs.leaves_no_record)
+                    && own.offsets.keys().eq(theirs.offsets.keys()) =>
             {
                 for (partition, offset) in &theirs.offsets {
                     own.offsets

@@ -168,11 +168,37 @@ fn a_compacted_topic_gets_compaction_and_an_internal_one_gets_nothing() {
     cluster.1.insert(t(0), 0..400, &[("group", 400)]);
 
     let expected =
-        [(Risk::SupersededRecords, 25, 400), (Risk::OldestRecords, 10, 100), (Risk::WholeTopic, 40, 400)];
+        [(Risk::SupersededRecords, 25, 400), (Risk::AllRecords, 10, 100), (Risk::WholeTopic, 40, 400)];
     assert_eq!(summary(&cluster, false, 6), expected);
     assert_eq!(
         advise(&cluster, false, 6).notes,
         [Note::NoRoomElsewhere, Note::OnlyCompacted("t".to_owned())]
     );
     assert_eq!(advise(&cluster, true, 6).work, [Work::new(WorkKind::Compaction, "t", 25 * MIB)]);
+}
+
+#[test]
+fn moves_include_the_smallest_that_is_enough_and_need_room_for_the_largest_replica() {
+    let mut cluster =
+        cluster((0..9).map(|partition| replica("t", partition, i64::from(partition) + 1)).collect());
+    cluster.0.targets.directories.push(Target {
+        broker: BrokerId(1),
+        room_bytes: 500 * MIB,
+        ..Target::default()
+    });
+    let moved_mib = |cluster: &(Snapshot, Inventory)| {
+        let moves = summary(cluster, true, 12).into_iter().filter(|it| it.0 == Risk::Lossless);
+        Vec::from_iter(moves.map(|it| it.1))
+    };
+    assert_eq!(moved_mib(&cluster), [90, 80, 70, 60, 20]);
+
+    cluster.0.largest_bytes = [(t(1), 501 * MIB), (t(8), 501 * MIB)].into();
+    assert_eq!(moved_mib(&cluster), [80, 70, 60, 50, 30]);
+}
+
+#[test]
+fn a_topic_is_not_deleted_for_segments_that_are_already_trimmed() {
+    let trimmed = |start_offset| cluster(vec![ReplicaUsage { start_offset, ..replica("t", 0, 4) }]);
+    assert_eq!(summary(&trimmed(300), false, 6).pop(), Some((Risk::WholeTopic, 10, 100)));
+    assert_eq!(summary(&trimmed(400), false, 6), []);
 }

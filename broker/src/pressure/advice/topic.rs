@@ -65,16 +65,26 @@ impl TopicAdvisor<'_> {
     /// Suggests deleting the topic. If it is empty in this directory, that frees almost no bytes, so it is
     /// suggested only when inodes are short.
     fn delete_topic(&self) -> Option<Remedy> {
-        let is_worthwhile = |replica: &&ReplicaUsage| {
+        let mut is_worthwhile = false;
+        let mut freed = Freed::default();
+        for replica in &self.here {
+            // The need of an online directory already allows for the segments before the log start offset.
+            let is_trimmed = |segment: &&SegmentUsage| {
+                !self.need.is_saturated
+                    && segment.size_bytes > 0
+                    && segment.next_offset <= replica.start_offset
+            };
+            let trimmed = replica.segments.iter().filter(is_trimmed);
+            let space = replica.space().without(trimmed.clone().map(SegmentUsage::space).sum());
             let is_empty = !replica.segments.is_empty()
-                && replica.size_bytes() == 0
-                && replica.space().bytes < EMPTY_BYTES_MAX;
-            !is_empty || self.snapshot.holders.short_of_inodes.contains(&replica.directory)
-        };
-        if !self.here.iter().any(is_worthwhile) {
+                && replica.size_bytes() == trimmed.map(|segment| segment.size_bytes).sum::<u64>()
+                && space.bytes < EMPTY_BYTES_MAX;
+            is_worthwhile |= !is_empty || self.snapshot.holders.short_of_inodes.contains(&replica.directory);
+            freed = freed + space;
+        }
+        if !is_worthwhile {
             return None;
         }
-        let freed = self.here.iter().map(|replica| replica.space()).sum();
         Some(Remedy::new(Risk::WholeTopic, self.topic, Action::DeleteTopic(self.partitions()), freed))
     }
 
@@ -168,7 +178,8 @@ impl TopicAdvisor<'_> {
         if let Some(goal) = goal {
             let older_half =
                 |replica: &ReplicaUsage, log: &Range<i64>| (!replica.has_remote_only()).then(|| middle(log));
-            if !add(Risk::OldestRecords, Some(goal), &older_half).covers(goal) {
+            // The oldest records of a compacted topic are the current values of their keys.
+            if is_only_compacted || !add(Risk::OldestRecords, Some(goal), &older_half).covers(goal) {
                 add(Risk::AllRecords, Some(goal), &|_, log| Some(log.end));
             }
         }

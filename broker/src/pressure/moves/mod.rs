@@ -11,10 +11,14 @@ mod step;
 mod supervise;
 mod transfer;
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use metadata::pressure::PlannedMove;
-use wire::ids::{BrokerId, DirectoryId};
+use wire::client::Client;
+use wire::ids::{BrokerId, DirectoryId, TopicPartition};
+use wire::messages::DescribeLogDirsRequest;
 
 use super::Pressure;
 use super::publish::RETRY_PAUSE;
@@ -22,7 +26,7 @@ use super::report::PressureReport;
 use crate::lifecycle::BrokerConnection;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The timeout for fetching another broker's disk pressure report.
+/// The timeout for a request to another broker.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state that the source broker of a move keeps between iterations.
@@ -73,6 +77,36 @@ impl Pressure {
         if broker == self.node_id {
             return Some(self.report());
         }
+        self.ask(
+            broker,
+            connection,
+            |client| async move { PressureReport::request(&client).await.ok().flatten() },
+        )
+        .await
+    }
+
+    /// The size of each replica that a broker has open; `None` if there is no response.
+    async fn sizes_at(&self, broker: BrokerId) -> Option<HashMap<TopicPartition, u64>> {
+        let describe =
+            |client: Arc<Client>| async move { client.call(DescribeLogDirsRequest::default()).await.ok() };
+        let response = self.ask(broker, &mut BrokerConnection::default(), describe).await?;
+        let mut sizes = HashMap::new();
+        for topic in response.results.into_iter().flat_map(|directory| directory.topics) {
+            for replica in topic.partitions.iter().filter(|replica| !replica.is_future_key) {
+                let name = TopicPartition { topic: topic.name.clone(), partition: replica.partition_index };
+                sizes.insert(name, u64::try_from(replica.partition_size).ok()?);
+            }
+        }
+        Some(sizes)
+    }
+
+    /// Runs `exchange` with another broker, and closes the connection if that has no result in time.
+    async fn ask<T, F: Future<Output = Option<T>>>(
+        &self,
+        broker: BrokerId,
+        connection: &mut BrokerConnection,
+        exchange: impl FnOnce(Arc<Client>) -> F,
+    ) -> Option<T> {
         let request = async {
             let address = self.replicas.endpoint(broker, &self.listener)?;
             let client_id = format!("pressure-{}", self.node_id);
@@ -80,12 +114,12 @@ impl Pressure {
                 .get_or_connect(self.replicas.connector(), broker, address, &client_id)
                 .await
                 .ok()?;
-            PressureReport::request(&client).await.ok()
+            exchange(client).await
         };
-        let Ok(Some(report)) = tokio::time::timeout(REPORT_TIMEOUT, request).await else {
+        let Ok(Some(response)) = tokio::time::timeout(REPORT_TIMEOUT, request).await else {
             connection.close();
             return None;
         };
-        report
+        Some(response)
     }
 }

@@ -12,6 +12,8 @@ pub(crate) struct Candidate {
     pub(crate) partition: TopicPartition,
     /// The space that the replica needs in the target directory.
     pub(crate) bytes: u64,
+    /// The space that it takes now, which is less if it has fallen behind its leader.
+    pub(crate) freed_bytes: u64,
     /// The partition's brokers.
     pub(crate) replicas: Vec<BrokerId>,
 }
@@ -85,7 +87,7 @@ impl Targets {
         excess_bytes: u64,
     ) -> Option<(&'a Candidate, &Target)> {
         let movable = candidates.iter().filter_map(|candidate| Some((candidate, self.best_for(candidate)?)));
-        movable.min_by_key(|(it, _)| (it.bytes < excess_bytes, it.bytes.abs_diff(excess_bytes)))
+        movable.min_by_key(|(it, _)| (it.freed_bytes < excess_bytes, it.freed_bytes.abs_diff(excess_bytes)))
     }
 }
 
@@ -95,7 +97,7 @@ mod tests {
 
     fn candidate(bytes: u64, replicas: &[i32]) -> Candidate {
         let replicas = replicas.iter().copied().map(BrokerId).collect();
-        Candidate { partition: TopicPartition::new("t", 0), bytes, replicas }
+        Candidate { partition: TopicPartition::new("t", 0), bytes, freed_bytes: bytes, replicas }
     }
 
     /// Builds the targets for a move from broker 1. `rooms` lists each target's broker id and available bytes.

@@ -1,12 +1,13 @@
 //! Chooses a replica to move and a target directory, and publishes the planned move in the cluster metadata.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::future::join_all;
 use metadata::pressure::PlannedMove;
 use metadata::{Holds, MetadataImage, Movement};
 use storage::PartitionLog;
+use wire::ids::TopicPartition;
 
 use super::Mover;
 use super::plan::{Candidate, Target, Targets};
@@ -37,7 +38,9 @@ impl Mover<'_> {
             return Ok(());
         }
         let targets = self.targets(config, &image).await;
-        let Some(planned) = short.iter().find_map(|directory| self.plan(config, &image, directory, &targets))
+        let sizes = self.sizes_to_copy(&image, &short).await;
+        let Some(planned) =
+            short.iter().find_map(|directory| self.plan(config, &image, directory, &targets, &sizes))
         else {
             if !std::mem::replace(&mut self.has_warned_of_no_room, true) {
                 tracing::warn!(
@@ -84,12 +87,50 @@ impl Mover<'_> {
         Targets { source: me, directories, racks }
     }
 
+    /// The bytes that a move copies for each log in `directories`. For a replica that is not in sync, that is the size
+    /// of its leader's log. Such a replica is left out if its leader does not respond.
+    async fn sizes_to_copy(
+        &self,
+        image: &MetadataImage,
+        directories: &[DirectoryPressure],
+    ) -> HashMap<TopicPartition, u64> {
+        let mut sizes = HashMap::new();
+        let mut behind = Vec::new();
+        for log in self.pressure.logs.partitions() {
+            let name = log.topic_partition().clone();
+            let Some(partition) = image.partition(log.topic_id(), name.partition) else { continue };
+            if !directories.iter().any(|directory| directory.id == log.directory()) {
+                continue;
+            }
+            if partition.isr.contains(&self.pressure.node_id)
+                || partition.leader == Some(self.pressure.node_id)
+            {
+                sizes.insert(name, log.size_bytes());
+            } else if let Some(leader) = partition.leader {
+                behind.push((name, leader, log.size_bytes()));
+            }
+        }
+
+        let leaders: BTreeSet<_> = behind.iter().map(|(_, leader, _)| *leader).collect();
+        let requests = leaders
+            .into_iter()
+            .map(|leader| async move { Some((leader, self.pressure.sizes_at(leader).await?)) });
+        let at_leaders: HashMap<_, _> = join_all(requests).await.into_iter().flatten().collect();
+        for (name, leader, own_bytes) in behind {
+            if let Some(leader_bytes) = at_leaders.get(&leader).and_then(|sizes| sizes.get(&name)) {
+                sizes.insert(name, own_bytes.max(*leader_bytes));
+            }
+        }
+        sizes
+    }
+
     fn plan(
         &self,
         config: &PressureConfig,
         image: &MetadataImage,
         directory: &DirectoryPressure,
         targets: &Targets,
+        sizes: &HashMap<TopicPartition, u64>,
     ) -> Option<PlannedMove> {
         let mut logs = self.pressure.logs.partitions();
         logs.retain(|log| log.directory() == directory.id);
@@ -97,8 +138,10 @@ impl Mover<'_> {
         let growths = growth_per_log(directory, &logs);
         let growth =
             |log: &PartitionLog| growths.get(log.topic_partition().topic.as_str()).copied().unwrap_or(0);
-        let candidates: Vec<_> =
-            logs.iter().filter_map(|log| candidate(image, log, growth(log), rate)).collect();
+        let candidates: Vec<_> = logs
+            .iter()
+            .filter_map(|log| candidate(image, log, *sizes.get(log.topic_partition())?, growth(log), rate))
+            .collect();
         let (candidate, target) = targets.choose(&candidates, self.excess_bytes(directory))?;
         Some(PlannedMove {
             topic_id: image.topic(candidate.partition.topic.as_str())?.id,
@@ -121,7 +164,13 @@ fn growth_per_log<'a>(directory: &'a DirectoryPressure, logs: &[PartitionLog]) -
 
 /// Returns the log as a candidate for a move if it is intact, is not being reassigned, and grows more slowly than
 /// it can be copied.
-fn candidate(image: &MetadataImage, log: &PartitionLog, growth: u64, rate: u64) -> Option<Candidate> {
+fn candidate(
+    image: &MetadataImage,
+    log: &PartitionLog,
+    copied_bytes: u64,
+    growth: u64,
+    rate: u64,
+) -> Option<Candidate> {
     let name = log.topic_partition();
     let partition = image.partition(log.topic_id(), name.partition)?;
     let is_intact = log.detached_reason().is_none() && log.damage().is_empty();
@@ -130,7 +179,8 @@ fn candidate(image: &MetadataImage, log: &PartitionLog, growth: u64, rate: u64) 
     (is_movable && log.size_bytes() > 0).then(|| Candidate {
         partition: name.clone(),
         // Add the bytes that producers will append to the log while it is being copied.
-        bytes: (log.size_bytes() as f64 * (rate as f64 / (rate - growth) as f64)) as u64,
+        bytes: (copied_bytes as f64 * (rate as f64 / (rate - growth) as f64)) as u64,
+        freed_bytes: log.size_bytes(),
         replicas: partition.replicas.clone(),
     })
 }

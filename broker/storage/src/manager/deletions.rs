@@ -19,13 +19,7 @@ impl LogManager {
     /// never. Returns `None` if the directory is offline or stalled.
     pub async fn pending_deletions(&self, id: DirectoryId) -> Option<PendingDeletions> {
         let directory = self.directory(id)?;
-        let own = Arc::clone(directory);
-        let sharers = directory
-            .run(Access::Administer, move || {
-                Ok([State::Online, State::Saturated].map(|state| own.sharers(state)).concat())
-            })
-            .await?
-            .ok()?;
+        let sharers = sharers_of(directory).await?;
 
         let mut pending = PendingDeletions::default();
         for directory in sharers.iter().chain([directory]) {
@@ -34,6 +28,11 @@ impl LogManager {
         let own = Arc::clone(directory);
         directory.run(Access::Administer, move || Ok(own.refresh_space())).await?.ok()??;
         Some(pending)
+    }
+
+    /// The other log directories that share the free space of this one. Returns `None` if it is offline or stalled.
+    pub async fn directories_sharing_space(&self, id: DirectoryId) -> Option<Vec<DirectoryId>> {
+        Some(sharers_of(self.directory(id)?).await?.iter().filter_map(|directory| directory.id).collect())
     }
 
     async fn pending_deletions_in(&self, directory: &Arc<LogDirectory>) -> Option<PendingDeletions> {
@@ -53,6 +52,12 @@ impl LogManager {
         pending += directory.run(Access::Administer, move || deleted_logs(&path)).await?.ok()?;
         Some(pending)
     }
+}
+
+async fn sharers_of(directory: &Arc<LogDirectory>) -> Option<Vec<Arc<LogDirectory>>> {
+    let own = Arc::clone(directory);
+    let find = move || Ok([State::Online, State::Saturated].map(|state| own.sharers(state)).concat());
+    directory.run(Access::Administer, find).await?.ok()
 }
 
 /// The space of the deleted logs in a log directory, which wait for `file.delete.delay.ms`.

@@ -31,12 +31,15 @@ pub(super) async fn run_some(world: &World, oracle: &mut Oracle<'_>, random: &mu
     let free = format!("free --up-to {risk} --yes --wait 2s");
     let need = oracle.measure_need();
     let mut printed = Vec::new();
-    for interruption in [draw_interruption(random), None] {
+    // Once the saturated directory is online, a second run would rightly delete for its neighbor.
+    let runs = if world.is_neighbor_short { vec![None] } else { vec![draw_interruption(random), None] };
+    for interruption in runs {
         let output = run(world, &free, interruption).await;
         oracle.check_free(risk, &output);
         printed.push(output);
     }
     oracle.check_size(&need, &printed);
+    oracle.check_spare_broker();
 
     for _ in 0..2 {
         let topic = world.topics.choose(random).unwrap();

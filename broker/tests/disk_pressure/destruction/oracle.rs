@@ -30,6 +30,8 @@ pub(super) struct Need {
     is_saturated: bool,
     free_bytes: u64,
     largest_segment_bytes: u64,
+    /// The size of all files of its topics.
+    logs_bytes: u64,
 }
 
 /// The topic, partition and offsets of each row in the printed tables of deleted offsets.
@@ -66,7 +68,15 @@ impl<'a> Oracle<'a> {
         let sizes = here
             .flat_map(|it| segments(disk.path(), &it.name))
             .filter_map(|it| Some(it.metadata().ok()?.len()));
+        let logs = disk
+            .path()
+            .read_dir()
+            .unwrap()
+            .flatten()
+            .filter(|it| it.file_name().as_encoded_bytes().starts_with(b"t"));
+        let files = logs.flat_map(|log| log.path().read_dir().into_iter().flatten().flatten());
         Need {
+            logs_bytes: files.filter_map(|file| Some(file.metadata().ok()?.len())).sum(),
             is_saturated: disk.path().join(".plimsoll_saturated").exists(),
             free_bytes: disk.status().unwrap().mount.free_bytes,
             largest_segment_bytes: sizes.max().unwrap_or(0),
@@ -95,14 +105,12 @@ impl<'a> Oracle<'a> {
             assert!(!topic.is_hidden && topic.replicas[partition as usize].contains(&self.world.short));
             let start = *first_offsets.entry((name, partition)).or_insert(offsets.start);
             let (_, last) = topic.records.range((partition, 0)..(partition + 1, 0)).next_back().unwrap().0;
-            let consumed = topic
-                .committed
-                .filter(|_| !matches!(topic.kind, Kind::Compacted | Kind::Lagged))
-                .unwrap_or(0);
+            let consumed = topic.committed.unwrap_or(0);
             // A transaction's marker follows the last record.
             let middle = offsets.start.max(start).midpoint(last + 2);
             let limit = match risk {
                 "all-records" | "whole-topic" => i64::MAX,
+                _ if matches!(topic.kind, Kind::Compacted | Kind::Lagged) => 0,
                 _ if topic.kind == Kind::Tiered && partition == 0 => 0,
                 "oldest-records" => consumed.max(middle),
                 "consumed-records" => consumed,
@@ -112,7 +120,8 @@ impl<'a> Oracle<'a> {
         }
     }
 
-    /// Checks that two runs of `free` together deleted at most twice the need, or one segment more.
+    /// Checks that two runs of `free` together deleted at most twice the need, or one segment more, and no
+    /// unread record if all records are too few.
     pub(super) fn check_size(&self, need: &Need, printed: &[String]) {
         let deleted_bytes = |printed: &[String]| {
             let mut records = BTreeMap::new();
@@ -134,6 +143,21 @@ impl<'a> Oracle<'a> {
             deleted_bytes <= 2 * needed_bytes + need.largest_segment_bytes,
             "{deleted_bytes} bytes were deleted for a need of {needed_bytes}"
         );
+
+        if needed_bytes > need.logs_bytes + 2 * MIB {
+            assert!(self.doomed.is_empty(), "a topic was deleted in vain");
+            for (name, partition, offsets) in printed.iter().flat_map(|it| planned(it)) {
+                let committed = self.topic(&name).and_then(|topic| topic.committed).unwrap_or(0);
+                assert!(offsets.end <= committed, "{name}-{partition}: {offsets:?} were deleted in vain");
+            }
+        }
+    }
+
+    /// Checks that no move has taken the spare broker past its high watermark.
+    pub(super) fn check_spare_broker(&self) {
+        let Some(id) = self.world.spare else { return };
+        let free_bytes = disk(&self.world.cluster, id).status().unwrap().mount.free_bytes;
+        assert!(free_bytes >= HIGH, "broker {id} has only {free_bytes} bytes left");
     }
 
     pub(super) async fn check_what_is_left(self) {

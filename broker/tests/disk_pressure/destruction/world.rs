@@ -50,6 +50,10 @@ pub(super) struct World {
     pub(super) topics: Vec<Topic>,
     /// The broker that is short of space.
     pub(super) short: i32,
+    /// Whether the other broker with replicas is past its high watermark, while `short` is saturated.
+    pub(super) is_neighbor_short: bool,
+    /// A broker without replicas, and with little room for them.
+    pub(super) spare: Option<i32>,
     events: Vec<&'static str>,
     store: QuotaDir,
 }
@@ -80,7 +84,16 @@ impl World {
         let brokers = random.random_range(1..=2);
         let cluster = Cluster::start_with(brokers, |_| all.clone()).await;
         let shell = Shell::new(cluster.address(1));
-        let mut world = Self { cluster, shell, topics: Vec::new(), short: brokers, events, store };
+        let mut world = Self {
+            cluster,
+            shell,
+            topics: Vec::new(),
+            short: brokers,
+            is_neighbor_short: false,
+            spare: None,
+            events,
+            store,
+        };
         for number in 0..random.random_range(1..=3) {
             let kinds = [Kind::Plain, Kind::Plain, Kind::Transactional, Kind::Compacted, Kind::Lagged];
             let kind = if has_store && number == 0 { Kind::Tiered } else { *kinds.choose(random).unwrap() };
@@ -92,6 +105,9 @@ impl World {
             world.write(random, 0).await;
         }
         world.take_space(random).await;
+        if brokers == 2 && random.random_bool(0.5) {
+            world.add_spare(random, all).await;
+        }
         world
     }
 
@@ -190,6 +206,20 @@ impl World {
         .await;
     }
 
+    /// Leaves a broker `free_bytes`, and waits until it has measured them.
+    async fn shrink_other(&self, id: i32, free_bytes: u64, level: &str) {
+        leave_free(disk(&self.cluster, id), free_bytes);
+        until_directory(&self.cluster, id, 0, "watermark_level", level).await;
+    }
+
+    async fn add_spare(&mut self, random: &mut SmallRng, settings: Settings) {
+        self.events.push("spare broker");
+        self.cluster.add_member(3, &self.cluster.id(), settings).await;
+        self.shrink_other(3, LOW, "low").await;
+        leave_free(disk(&self.cluster, 3), random.random_range(LOW..44 * MIB));
+        self.spare = Some(3);
+    }
+
     async fn take_space(&mut self, random: &mut SmallRng) {
         let first = self.topics[0].name.clone();
         if self.topics[0].replicas[0] == [2] && random.random_bool(0.7) {
@@ -203,7 +233,9 @@ impl World {
 
         if random.random_bool(0.3) {
             self.events.push("past the high watermark");
-            self.shrink_until(HIGH, "watermark_level", "high").await;
+            // The larger need may exceed all records.
+            let (free_bytes, level) = *[(HIGH, "high"), (6 * MIB, "critical")].choose(random).unwrap();
+            self.shrink_until(free_bytes, "watermark_level", level).await;
         } else {
             self.cluster.create_topic_on("probe", &[self.short]).await;
             self.cluster.produce_until_accepted("probe", "first", 1).await;
@@ -215,6 +247,12 @@ impl World {
             {
                 self.events.push("stale replicas");
                 self.write(random, index).await;
+            }
+            // A move under way would take the neighbor's last space.
+            if self.short == 2 && !self.events.contains(&"throttled move") && random.random_bool(0.4) {
+                self.events.push("short neighbor");
+                self.shrink_other(1, 10 * MIB, "critical").await;
+                self.is_neighbor_short = true;
             }
         }
 

@@ -70,6 +70,13 @@ impl Move {
 
         let targets = steps.iter().map(|step| (step.name.clone(), step.to.clone())).collect();
         admin.writes_stopped_by(&targets).await.iter().for_each(|warning| output.text(warning));
+        if !directories.is_empty()
+            || steps.iter().any(|step| step.to.iter().any(|id| !step.from.contains(id)))
+        {
+            let sources: Vec<_> = steps.iter().flat_map(|step| &step.from).copied().collect();
+            let warnings = admin.disks_filled_by(&targets, sources, &directories).await;
+            warnings.iter().for_each(|warning| output.text(warning));
+        }
 
         let shrinking = steps.iter().filter(|step| step.to.len() < step.from.len()).count();
         let is_agreed = match shrinking {

@@ -20,11 +20,19 @@ pub struct PendingDeletions {
     pub bytes: u64,
     /// The inodes that return.
     pub inodes: u64,
+    /// The part of `bytes` that is still in the segments of a log.
+    pub segment_bytes: u64,
+    /// The part of `inodes` that is still in the segments of a log.
+    pub segment_inodes: u64,
 }
 
 impl PendingDeletions {
     pub(crate) fn of_file(file: &Metadata) -> Self {
-        Self { bytes: file.blocks() * 512, inodes: 1 }
+        Self { bytes: file.blocks() * 512, inodes: 1, ..Self::default() }
+    }
+
+    const fn in_segments(bytes: u64, inodes: u64) -> Self {
+        Self { bytes, inodes, segment_bytes: bytes, segment_inodes: inodes }
     }
 }
 
@@ -32,6 +40,8 @@ impl AddAssign for PendingDeletions {
     fn add_assign(&mut self, other: Self) {
         self.bytes += other.bytes;
         self.inodes += other.inodes;
+        self.segment_bytes += other.segment_bytes;
+        self.segment_inodes += other.segment_inodes;
     }
 }
 
@@ -51,11 +61,11 @@ impl Log {
             let high_watermark = self.shared.read().high_watermark;
             let count = self.deletable_segments(now_ms, high_watermark)?;
             for segment in self.shared.read().segments().take(count) {
-                pending += PendingDeletions { bytes: segment.size_bytes(), inodes: SEGMENT_INODES };
+                pending += PendingDeletions::in_segments(segment.size_bytes(), SEGMENT_INODES);
             }
         }
         if let Some(budget) = split_budget {
-            pending.bytes += self.trimmable_bytes(budget)?;
+            pending += PendingDeletions::in_segments(self.trimmable_bytes(budget)?, 0);
         }
         Ok(pending)
     }

@@ -1,0 +1,158 @@
+//! `plimsoll free` deletes and moves no more than helps, and fills no other disk.
+
+use serde_json::json;
+
+use super::support::*;
+use crate::cluster::{Cluster, until};
+use crate::commands::shell::{Shell, column};
+
+const IN_VAIN: &str = "deleting every record would not be enough";
+
+/// Saturates broker 2, which follows `t`.
+async fn saturate_follower(cluster: &Cluster) {
+    leave_free(disk(cluster, 2), 0);
+    until("the follower is saturated", async || {
+        drop(cluster.produce("t", "more", RECORD_BYTES).await);
+        json(cluster.address(2), &[]).await["directories"][0]["state"] == "saturated"
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_deleted_for_a_watermark_that_no_deletion_reaches() {
+    let mut settings = settings();
+    settings.retain(|(key, _)| *key != "log.retention.check.interval.ms");
+    let cluster = Cluster::start_with(1, |_| settings.clone()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 8).await;
+    // The trimmed segments stay until the next retention check, and must not count twice.
+    shell.ok("plimsoll topic trim t --before 20 --yes").await;
+    leave_free(disk(&cluster, 1), 18 * MIB);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+    shell.fails("plimsoll free --up-to whole-topic --yes --wait 1s --dry-run", "would not be enough").await;
+    shell.fails("plimsoll free --up-to whole-topic --yes", IN_VAIN).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(20..32));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_records_of_another_disk_do_not_justify_a_deletion() {
+    let (cluster, disks) = start_with_two_disks().await;
+    let shell = Shell::new(cluster.address(1));
+    for (topic, segments, disk) in [("large", 8, &disks[0]), ("t", 2, &disks[1])] {
+        write(&cluster, topic, &[1], segments).await;
+        let path = disk.path().display();
+        shell.ok(&format!("plimsoll partition move {topic}-0 --directory 1={path} --wait")).await;
+    }
+    leave_free(&disks[0], HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+    leave_free(&disks[1], 0);
+    until("the second disk is saturated", async || {
+        leave_free(&disks[1], 0);
+        drop(cluster.produce("t", "refused", RECORD_BYTES).await);
+        json(cluster.address(1), &[]).await["directories"][1]["state"] == "saturated"
+    })
+    .await;
+    leave_free(&disks[1], MIB / 2);
+
+    shell.fails("plimsoll free --up-to all-records --yes --wait 1s", IN_VAIN).await;
+    assert_eq!(shell.start_offset("t").await, 0);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trim_for_a_saturated_directory_ignores_the_need_of_an_online_one() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1, 2], 24).await;
+    saturate_follower(&cluster).await;
+    leave_free(disk(&cluster, 1), 18 * MIB);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+    shell.ok("plimsoll free --up-to oldest-records --yes").await;
+    // It lacked 4 MiB, so 6 MiB go, which is seven segments.
+    assert!((1..=28).contains(&shell.start_offset("t").await));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_fell_behind_needs_room_for_its_leaders_log() {
+    let cluster = start(3).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1, 2], 2).await;
+    write(&cluster, "small", &[1, 2], 1).await;
+    saturate_follower(&cluster).await;
+    for _ in 0..72 {
+        cluster.produce_until_accepted("t", "later", RECORD_BYTES).await;
+    }
+
+    leave_free(disk(&cluster, 3), CRITICAL);
+    until_directory(&cluster, 3, 0, "watermark_level", "critical").await;
+    let plan = shell.ok("plimsoll partition move t-0 --replicas 1,3 --dry-run").await;
+    let is_warned = plan.contains("Broker 3 has") && plan.contains("would fill");
+
+    leave_free(disk(&cluster, 3), 36 * MIB);
+    until_directory(&cluster, 3, 0, "watermark_level", "low").await;
+    let mut options = shell.json("plimsoll free --dry-run").await["options"].take();
+    options.as_array_mut().unwrap().retain(|option| option["risk"] == "lossless");
+    assert_eq!((column(&options, "topic"), is_warned), (json!(["small"]), true), "{plan}");
+
+    // The automatic mover takes the largest replica that fits. It starts no move while one is planned.
+    cluster.configure(ALL_BROKERS, "log.dir.pressure.move.scope", "cluster").await;
+    until("the small replica has moved", async || {
+        assert_eq!(cluster.partition("t", 1).await.unwrap().replica_nodes, [1, 2]);
+        cluster.partition("small", 1).await.unwrap().replica_nodes == [1, 3]
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_is_cancelled_when_its_target_loses_its_room() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 12).await;
+    shell.ok("plimsoll config set broker/1 leader.replication.throttled.rate=1000").await;
+    shell.ok("plimsoll config set topic/t 'leader.replication.throttled.replicas=*'").await;
+    saturate(&cluster, 1, "t").await;
+
+    let take_room = async {
+        cluster.until_partition("the move begins", "t", |it| it.replica_nodes.len() == 2).await;
+        leave_free(disk(&cluster, 2), HIGH);
+    };
+    let (printed, ()) =
+        tokio::join!(shell.fails("plimsoll free --lossless", "no permitted option"), take_room);
+    assert!(printed.contains("has no room for the rest of t-0"), "{printed}");
+    cluster.until_partition("the move is cancelled", "t", |it| it.replica_nodes == [1]).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_smallest_replica_that_is_enough_moves() {
+    let cluster = start(2).await;
+    for (topic, segments) in [("large", 12), ("enough", 7), ("tiny", 1)] {
+        write(&cluster, topic, &[1], segments).await;
+    }
+    saturate(&cluster, 1, "large").await;
+
+    let report = Shell::new(cluster.address(1)).json("plimsoll free --lossless").await;
+    assert_eq!(column(&report["applied"], "topic"), json!(["enough"]));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_keys_of_a_compacted_topic_go_only_after_the_records_of_a_log() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "table", &[1], 14).await;
+    cluster.configure((2, "table"), "min.compaction.lag.ms", "3600000").await;
+    cluster.configure((2, "table"), "cleanup.policy", "compact").await;
+    write(&cluster, "log", &[1], 5).await;
+    saturate(&cluster, 1, "log").await;
+
+    shell.fails("plimsoll free --up-to oldest-records --topic table --yes", "no permitted option").await;
+    shell.ok("plimsoll free --up-to all-records --yes").await;
+    assert_eq!(shell.start_offset("table").await, 0);
+    cluster.stop().await;
+}
