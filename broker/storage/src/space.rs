@@ -23,7 +23,7 @@ const FUSE_SUPER_MAGIC: FsWord = 0x6573_5546;
 const BTRFS_SUPER_MAGIC: FsWord = 0x9123_683E;
 const XFS_SUPER_MAGIC: FsWord = 0x5846_5342;
 const ZFS_SUPER_MAGIC: FsWord = 0x2FC1_2FC1;
-/// The cap on the blocks that ext4 keeps for internal use (2% of all blocks), which not even root can allocate.
+/// The usual cap on the blocks that ext4 keeps for internal use (2% of all blocks), which not even root can allocate.
 const EXT4_INTERNAL_BLOCKS_MAX: u64 = 4096;
 
 /// Whether this process runs as the host's root user. False for the root user of a rootless container.
@@ -67,22 +67,15 @@ impl Space {
         }
         let stat = rustix::fs::statfs(path);
         let stat = stat.map_err(|errno| FileError::of("ask for the free space of", path)(errno.into()))?;
-        Ok(Self::seen_by(&stat, *IS_ROOT))
+        Ok(Self::with_writable(&stat, writable_blocks(path, &stat)))
     }
 
-    fn seen_by(stat: &StatFs, is_root: bool) -> Self {
+    fn with_writable(stat: &StatFs, writable_blocks: u64) -> Self {
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize as u64);
-        let root_blocks = match stat.f_type {
-            EXT4_SUPER_MAGIC => {
-                stat.f_bfree.saturating_sub((stat.f_blocks / 50).min(EXT4_INTERNAL_BLOCKS_MAX))
-            }
-            FUSE_SUPER_MAGIC => stat.f_bfree,
-            _ => 0,
-        };
         Self {
             total_bytes: bytes(stat.f_blocks),
             usable_bytes: bytes(stat.f_bavail),
-            writable_bytes: bytes(if is_root { root_blocks.max(stat.f_bavail) } else { stat.f_bavail }),
+            writable_bytes: bytes(writable_blocks),
             privileged_bytes: bytes(stat.f_bfree.saturating_sub(stat.f_bavail)),
             block_bytes: bytes(1),
             total_inodes: stat.f_files,
@@ -98,6 +91,12 @@ impl Space {
 
     pub(crate) fn lacks_inodes(&self) -> bool {
         self.free_inodes.is_some_and(|free| free < INODES_MIN)
+    }
+
+    /// Whether this space, measured after a write was refused, has at least `bytes` that the process cannot get.
+    /// Btrfs also refuses writes when only its space for metadata has run out.
+    pub(crate) fn overstates(&self, bytes: u64) -> bool {
+        self.writable_bytes >= bytes && !self.lacks_inodes() && self.kind != BTRFS_SUPER_MAGIC
     }
 
     /// Whether truncating a file frees the truncated blocks. This is false on Btrfs, which keeps a whole extent (up
@@ -149,6 +148,31 @@ impl Space {
     fn explains_enospc(&self, needed_bytes: u64) -> bool {
         self.kind == BTRFS_SUPER_MAGIC || self.usable_bytes < needed_bytes.saturating_add(MARGIN_BYTES)
     }
+}
+
+/// The free blocks that this process can allocate on the filesystem that holds `path`.
+fn writable_blocks(path: &Path, stat: &StatFs) -> u64 {
+    if !*IS_ROOT {
+        return stat.f_bavail;
+    }
+    let root_blocks = match stat.f_type {
+        EXT4_SUPER_MAGIC => {
+            let usual_blocks = (stat.f_blocks / 50).min(EXT4_INTERNAL_BLOCKS_MAX);
+            stat.f_bfree.saturating_sub(ext4_internal_blocks(path).unwrap_or(usual_blocks))
+        }
+        FUSE_SUPER_MAGIC => stat.f_bfree,
+        _ => 0,
+    };
+    root_blocks.max(stat.f_bavail)
+}
+
+/// The blocks that this ext4 filesystem keeps for internal use. They depend on the kernel, and can be tuned.
+fn ext4_internal_blocks(path: &Path) -> Option<u64> {
+    let device = rustix::fs::stat(path).ok()?.st_dev;
+    let link = format!("/sys/dev/block/{}:{}", rustix::fs::major(device), rustix::fs::minor(device));
+    let block_device = std::fs::read_link(link).ok()?;
+    let setting = Path::new("/sys/fs/ext4").join(block_device.file_name()?).join("reserved_clusters");
+    std::fs::read_to_string(setting).ok()?.trim().parse().ok()
 }
 
 #[cfg(test)]

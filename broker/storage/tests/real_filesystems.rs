@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::*;
-use storage::{LogConfig, Origin, State};
+use storage::{LogConfig, LogManager, OpenDirectoryError, Origin, StartError, State, StorageConfig};
 use wire::ids::LeaderEpoch;
 
 const SIZES_BYTES: [usize; 3] = [1000, 100_000, 1_000_000];
@@ -148,6 +148,26 @@ async fn soak_root_has_its_reserve_within_the_reserved_blocks_of_ext4() {
     assert_eq!((status.state, status.usable_bytes), (State::Saturated, 0));
     offsets.append_leader(batch(0, 1000), LeaderEpoch(0), Origin::Coordinator).await.unwrap();
     manager.stop(None).await;
+}
+
+/// Some kernels keep more blocks from root on a large volume than on a small one.
+#[tokio::test]
+#[ignore = "long, and needs root"]
+async fn soak_root_counts_only_the_space_that_it_gets_on_a_large_ext4() {
+    let mount = Mount::on_loop_device("mkfs.ext4", 100 << 10);
+    // Allocated blocks that are never written take no space in the image.
+    let filler = std::fs::File::create(mount.path().join("filler")).unwrap();
+    rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), 0, (100 << 10) * MIB).unwrap_err();
+    filler.set_len(filler.metadata().unwrap().len() - 64 * MIB).unwrap();
+    filler.sync_all().unwrap();
+
+    let too_large = StorageConfig { ballast_bytes: 128 * MIB, ..config(&[&mount.path()]) };
+    let refusal = LogManager::start(too_large).await.unwrap_err();
+    let StartError::Directory(OpenDirectoryError::Ballast { free_bytes, .. }) = refusal else {
+        panic!("{refusal}")
+    };
+    assert!((56 * MIB..72 * MIB).contains(&free_bytes), "{free_bytes}");
+    fills_and_returns(&mount.path(), &[100_000]).await;
 }
 
 #[tokio::test]

@@ -4,9 +4,10 @@
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::time::Duration;
 
 use quotafs::QuotaDir;
-use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use quotafs::fault::{Effect, ErrorNumber, Only, Operation, Rule};
 use quotafs::quota::Limits;
 use rustix::io::Errno;
 use storage::{
@@ -122,6 +123,30 @@ async fn blocks_that_are_reserved_for_root_do_not_hide_the_reserve() {
     }
     assert!((20..30).contains(&commits), "{commits}");
     assert_eq!(states(&manager), [State::Saturated]);
+    manager.stop(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn under_a_quota_that_statfs_hides_steps_fit_the_reserve_and_a_return_needs_freed_space() {
+    let disk = disk(512 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let log = create(&manager, "topic", LogConfig::default()).await;
+    for number in 0..80 {
+        append(&log, number, 100_000).await.unwrap();
+    }
+    // No file can grow beyond the size of the ballast.
+    let beyond_ballast = Only { bytes: Some((4 * MIB, 512 * MIB)), ..Only::default() };
+    let quota = Rule::new("quota", Effect::Errno(ErrorNumber(Errno::DQUOT)));
+    disk.faults().add(quota.on([Operation::Write]).only(beyond_ballast)).unwrap();
+    append(&log, 80, 100_000).await.unwrap_err();
+    assert!(disk.faults().wait_for_hits("quota", 2, Duration::from_secs(60)), "a return is tried");
+
+    log.set_start_offset(Offset(20)).await.unwrap();
+    wait_until("the segment is split", || log.size_bytes() < 6_100_000).await;
+    assert_eq!(manager.directories()[0].relieved_count, 0);
+    disk.faults().clear();
+    wait_for(&manager, 0, State::Online).await;
+    assert_eq!(disk.path().join(".plimsoll_ballast").metadata().unwrap().len(), 4 * MIB);
     manager.stop(None).await;
 }
 

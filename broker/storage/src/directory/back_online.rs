@@ -136,9 +136,14 @@ impl LogDirectory {
         // A ballast that has no room for its scaled size begins at the configured one.
         let has_ample_room = own.writable_bytes >= self.return_room_within(None).bytes;
         let ballast_bytes = if has_ample_room { self.ballast.size_bytes() } else { self.ballast.size_bytes };
+        let is_overstated = self.reserve.is_space_overstated.load(Ordering::Relaxed);
         // Remove the saturation marker file last, so that the directory restarts as saturated after a crash
         // midway.
         let returned = retrying(|| {
+            if is_overstated {
+                // The released ballast always fits again. Only a larger one shows that space was freed.
+                self.ballast.hold(ballast_bytes.midpoint(self.own_return_bytes()).max(ballast_bytes))?;
+            }
             self.ballast.hold(ballast_bytes)?;
             self.write_identity()?;
             self.charged(Access::Administer, &recover)?;

@@ -151,7 +151,9 @@ impl LogDirectory {
         if self.state() != State::Online {
             return false;
         }
-        let lacks_inodes = self.refresh_space().is_some_and(|space| space.lacks_inodes());
+        let space = self.refresh_space();
+        let lacks_inodes = space.is_some_and(|space| space.lacks_inodes());
+        let is_overstated = space.is_some_and(|space| space.overstates(self.return_margin_bytes()));
         let reason =
             if lacks_inodes { format!("its filesystem has no free inodes: {cause}") } else { cause.into() };
         let mut sharers = self.sharers(State::Online);
@@ -164,6 +166,9 @@ impl LogDirectory {
         let reason = sharing::shared_reason(&self.path);
         sharers.retain(|other| other.enter(&other.changing(), Event::NoSpace, Some(&reason)).is_some());
         let all = || sharers.iter().map(Arc::as_ref).chain([self]);
+        for directory in all() {
+            directory.reserve.is_space_overstated.store(is_overstated, Ordering::Relaxed);
+        }
         all().for_each(Self::release_ballast);
         all().for_each(Self::count_shared_reserve);
         true

@@ -92,6 +92,9 @@ pub(super) struct Reserve {
     pub(super) has_failed_release: AtomicBool,
     /// Whether space was freed since the filesystem was last synced for that reason.
     pub(super) has_freed: AtomicBool,
+    /// Whether a write was refused although the filesystem reported room, as it does under a user's quota. Only the
+    /// released ballast is then known to be free.
+    pub(super) is_space_overstated: AtomicBool,
 }
 
 impl Reserve {
@@ -99,6 +102,7 @@ impl Reserve {
         self.used_bytes.store(0, Ordering::Relaxed);
         self.has_warned.store(false, Ordering::Relaxed);
         self.has_failed_release.store(false, Ordering::Relaxed);
+        self.is_space_overstated.store(false, Ordering::Relaxed);
     }
 }
 
@@ -246,7 +250,9 @@ impl LogDirectory {
         // If the disk has plenty of room, let the step use up to half of the free bytes outside the reserved space.
         // This can apply even to a saturated (full) directory, which may have run out of inodes instead of bytes.
         let kept_bytes = if self.state() == State::Online { 0 } else { self.ballast.size_bytes() };
-        let step_bytes = step_bytes.max(free_bytes.saturating_sub(kept_bytes) / 2);
+        let is_overstated = self.reserve.is_space_overstated.load(Ordering::Relaxed);
+        let other_bytes = if is_overstated { 0 } else { free_bytes.saturating_sub(kept_bytes) };
+        let step_bytes = step_bytes.max(other_bytes / 2);
         crate::simulation::current()
             .map_or(step_bytes, |environment| step_bytes.min(environment.step_bytes_max()))
     }
