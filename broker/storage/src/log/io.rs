@@ -246,8 +246,11 @@ impl DiskFile {
         self.appends.before_read(self.as_fd(), bytes);
     }
 
-    /// Frees `bytes`, if the filesystem can. They read as zeros afterwards.
+    /// Frees `bytes` of a file that has no name left, if the filesystem can. They read as zeros afterwards.
     pub(crate) fn punch_hole(&self, bytes: Range<u64>) {
+        if !rustix::fs::fstat(self).is_ok_and(|file| file.st_nlink == 0) {
+            return;
+        }
         self.appends.clear();
         let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let _ = rustix::fs::fallocate(self, hole, bytes.start, bytes.end - bytes.start);
@@ -406,6 +409,15 @@ pub(crate) fn release_preallocation(path: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     DiskFile::open(path.to_owned())?.truncate(size_bytes)
+}
+
+/// Whether a file has another hard link, which may be a backup. Such a file must keep its committed records.
+pub(crate) fn is_linked(path: &Path) -> Result<bool, FileError> {
+    match fault::check("stat").and_then(|()| rustix::fs::stat(path)) {
+        Ok(file) => Ok(file.st_nlink > 1),
+        Err(Errno::NOENT) => Ok(false),
+        Err(errno) => Err(error("stat", path, errno)),
+    }
 }
 
 /// Truncates a file to free its space. Does nothing if the file has another hard link, because that link may be a

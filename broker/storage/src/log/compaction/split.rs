@@ -85,14 +85,17 @@ impl Log {
     }
 
     /// Installs the batches copied by a split step as a new segment, and truncates the original segment. Returns
-    /// false if the log has changed since they were copied.
+    /// false if the log has changed since they were copied, or a backup links to the segment.
     pub(crate) fn install_piece(&mut self, piece: Piece, now_ms: i64) -> Result<bool, FileError> {
         self.check_writable()?;
         let is_current = {
             let view = self.shared.read();
             view.generation == piece.generation && view.older.iter().any(|it| Arc::ptr_eq(it, &piece.source))
         };
-        if !is_current || piece.damage_count != self.reader().damage_count() {
+        if !is_current
+            || piece.damage_count != self.reader().damage_count()
+            || io::is_linked(&piece.source.log.path())?
+        {
             return swap::discard(&self.dir, [piece.cut.offset]).map(|()| false);
         }
         self.exchange_piece(piece, now_ms).inspect_err(|error| self.poison_after(error)).map(|()| true)

@@ -1,5 +1,6 @@
 //! Tests of a whole log. The [`faults`] module injects an error into each system call in turn.
 
+mod backups;
 mod basics;
 mod cached_reads;
 mod compaction;

@@ -1,11 +1,13 @@
 //! Truncates a log's divergent tail, or the whole log.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use wire::ids::Offset;
 
 use crate::FileError;
 use crate::log::epochs::Epochs;
+use crate::log::io::DiskFile;
 use crate::log::names::{DELETED, EPOCHS, Kind};
 use crate::log::read::segment_view::first_hole;
 use crate::log::segment::Segment;
@@ -156,7 +158,7 @@ impl Log {
     }
 
     /// Drops all segments and continues at `offset`. It reuses the active segment's files, so it needs no
-    /// free space.
+    /// free space, and an inode only if a backup links to the segment.
     pub(in crate::log) fn drop_segments(&mut self, offset: Offset, now_ms: i64) -> Result<(), FileError> {
         self.drop_segments_keeping(None, offset, now_ms).inspect_err(|error| self.poison_after(error))
     }
@@ -174,6 +176,14 @@ impl Log {
             (view.older.clone(), view.active.clone())
         };
 
+        let old_log = Kind::Log.path(&self.dir, active.base_offset);
+        let substitute = Kind::Log.path_with(&self.dir, offset, ".tmp");
+        let is_linked = io::is_linked(&old_log)?;
+        if is_linked {
+            DiskFile::create(substitute.clone())?;
+        }
+        let empty = |path: &Path| if is_linked { io::rename(&substitute, path) } else { io::truncate(path) };
+
         self.note_truncation(offset)?;
         self.shared.write().begin_truncation();
         for segment in &older {
@@ -187,19 +197,28 @@ impl Log {
         io::remove(&Kind::TransactionIndex.path(&self.dir, active.base_offset))?;
         active.withdraw(0);
         // Empty the indexes first: after a crash, a non-empty orphaned index would look like a lost segment.
-        active.offsets.truncate(0)?;
-        active.times.truncate(0)?;
+        if is_linked {
+            for path in [active.offsets.file().path(), active.times.file().path()] {
+                io::remove(&path)?;
+                io::unless_full(DiskFile::create(path).map(drop))?;
+            }
+        } else {
+            active.offsets.truncate(0)?;
+            active.times.truncate(0)?;
+        }
 
         let log = Kind::Log.path(&self.dir, offset);
-        if offset < active.base_offset {
-            io::truncate(&Kind::Log.path(&self.dir, active.base_offset))?;
+        if offset > active.base_offset {
+            // Rename the `.log` file before emptying it. If the broker crashes between the two steps, the file name
+            // already gives the new base offset, and recovery discards the old batches because they lie below it.
+            io::rename(&old_log, &log)?;
+            empty(&log)?;
+        } else {
+            empty(&old_log)?;
+            if offset < active.base_offset {
+                io::rename(&old_log, &log)?;
+            }
         }
-        // Rename the `.log` file before emptying it. If the broker crashes between the two steps, the file name
-        // already gives the new base offset, and recovery discards the old batches because they lie below it.
-        if offset != active.base_offset {
-            io::rename(&Kind::Log.path(&self.dir, active.base_offset), &log)?;
-        }
-        io::truncate(&log)?;
         for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
             let from = kind.path(&self.dir, active.base_offset);
             let to = kind.path(&self.dir, offset);

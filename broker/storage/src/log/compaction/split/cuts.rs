@@ -101,6 +101,9 @@ impl Split {
         stop: &AtomicBool,
     ) -> Result<bool, CompactionError> {
         let segment = self.segment()?;
+        if io::is_linked(&segment.log.path())? {
+            return Ok(false);
+        }
         if let Some(gain_bytes) = self.gain_bytes
             && segment.shared_bytes()? >= gain_bytes.max(1)
         {
