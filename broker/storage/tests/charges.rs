@@ -244,6 +244,57 @@ async fn segments_that_a_backup_shares_are_not_copied() {
 }
 
 #[tokio::test]
+async fn a_segment_that_is_not_worth_a_split_for_the_first_keys_is_compacted_for_later_ones() {
+    const KEYS: u64 = 300;
+    let disk = disk(64 * MIB);
+    let manager = start(&[disk.path()]).await;
+    // The map holds 214 keys, of which only the first repeats.
+    manager.set_compaction_memory(8000);
+    let log = create(&manager, "topic", compacted()).await;
+    append_keyed(&log, 0, 4000).await;
+    for number in 0..4 * KEYS {
+        append_keyed(&log, number % KEYS, 4000).await;
+    }
+    manager.hold_return(true);
+    saturate(&disk, &manager).await;
+    wait_until("one record of each key is left", || log.size_bytes() < KEYS * 4200).await;
+    manager.stop(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_internal_topics_are_compacted_during_a_step_of_another_log() {
+    let disk = disk(64 * MIB);
+    let manager = start(&[disk.path()]).await;
+    manager.set_stall_timeout(Duration::from_hours(1));
+    let offsets = create(&manager, "__consumer_offsets", compacted()).await;
+    let log = create(&manager, "topic", LogConfig::default()).await;
+    for number in 0..40 {
+        append(&log, number, 100_000).await.unwrap();
+    }
+    manager.hold_return(true);
+    saturate(&disk, &manager).await;
+    disk.faults()
+        .add(Rule::new("split", Effect::Hang).on([Operation::Write]).at("topic-0/*.cleaned"))
+        .unwrap();
+    log.set_start_offset(Offset(20)).await.unwrap();
+    assert!(disk.faults().wait_for_hits("split", 1, Duration::from_secs(60)));
+
+    // The commits are larger than the reserve in all.
+    for _ in 0..5 {
+        for _ in 0..10 {
+            let mut batch = BatchBuilder::new(Offset(0));
+            batch.append(storage::now_ms(), Some(b"group"), Some(&[0; 100_000]));
+            offsets.append_leader(batch.build(), LeaderEpoch(0), Origin::Coordinator).await.unwrap();
+        }
+        offsets.set_high_watermark(offsets.end_offset());
+        wait_until("the commits are compacted", || offsets.size_bytes() < 200_000).await;
+    }
+    disk.faults().clear();
+    wait_until("the segment is split", || log.size_bytes() < 2_100_000).await;
+    manager.stop(None).await;
+}
+
+#[tokio::test]
 async fn a_few_tombstones_start_the_compaction_of_a_large_log() {
     let disk = disk(64 * MIB);
     let manager = start(&[disk.path()]).await;

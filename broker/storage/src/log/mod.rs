@@ -26,7 +26,7 @@ mod write;
 
 pub use compaction::{Compacted, Compaction, CompactionError};
 pub(crate) use compaction::{
-    Reclamation, ReclamationPolicy, Split, SplitBudget, Step, StepRoom, TombstoneHold, Trial,
+    Reclamation, ReclamationPolicy, Split, SplitBudget, Step, StepRoom, Steps, TombstoneHold, Trial,
 };
 pub use config::{ConfigError, LogConfig};
 pub(crate) use identity::Identity;

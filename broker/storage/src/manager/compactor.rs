@@ -1,5 +1,8 @@
-//! A log directory's compaction thread. While the directory is saturated (out of disk space), the thread frees space
-//! in small steps instead of running regular compactions.
+//! A log directory's compaction threads. While the directory is saturated (out of disk space), they free space in
+//! small steps instead of running regular compactions.
+//!
+//! The internal topics have a thread of their own, because commits in a saturated directory depend on their
+//! compaction, and one large segment can keep a thread busy for minutes.
 
 mod reclamation;
 
@@ -9,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use parking_lot::MutexGuard;
 use wire::ids::{TopicId, TopicPartition};
 
 use reclamation::{Deferred, RETRY, defer};
@@ -25,6 +29,9 @@ use crate::partition::Partition;
 /// The memory for the keys of one compaction, unless [`LogManager::set_compaction_memory`] is called.
 const DEFAULT_KEYS_BYTES: usize = 128 << 20;
 
+/// The internal topics get one of this many parts of the memory for keys.
+const KEYS_PARTS: usize = 8;
+
 /// How often a saturated (full) log directory is searched for space to free.
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -37,6 +44,8 @@ pub(super) struct Compactor {
     pub(super) mailbox: Arc<Mailbox>,
     /// `log.cleaner.enable`.
     pub(super) is_enabled: bool,
+    /// Whether it works on the internal topics, or on all others.
+    pub(super) is_internal: bool,
 }
 
 /// The logs that compaction skips until the broker restarts. The key includes the topic id, because a topic name can
@@ -94,9 +103,7 @@ impl Compactor {
         while std::mem::take(&mut has_compacted) {
             deferred.retain(|_, until| *until > Instant::now());
             for log in self.due(refused, deferred) {
-                if self.directory.is_impaired.load(Ordering::Relaxed) {
-                    return;
-                }
+                let Some(_turn) = self.online_turn() else { return };
                 let place = log.place();
                 let Some(compaction) = plan_if_due(&place) else { continue };
                 let began = Instant::now();
@@ -113,18 +120,37 @@ impl Compactor {
         }
     }
 
+    /// Waits until the other thread compacts no log, because each counts on most of an online directory's free space.
+    /// Returns `None` once the directory is not online.
+    fn online_turn(&self) -> Option<MutexGuard<'_, ()>> {
+        while !self.directory.is_impaired.load(Ordering::Relaxed) {
+            if let Some(turn) = self.mailbox.compacting.try_lock_for(RECLAIM_INTERVAL) {
+                return Some(turn);
+            }
+        }
+        None
+    }
+
     fn keys_bytes(&self) -> usize {
-        self.mailbox.compaction_keys_bytes.lock().unwrap_or(DEFAULT_KEYS_BYTES)
+        let bytes = self.mailbox.compaction_keys_bytes.lock().unwrap_or(DEFAULT_KEYS_BYTES);
+        if self.is_internal { bytes / KEYS_PARTS } else { bytes - bytes / KEYS_PARTS }
+    }
+
+    /// The configured logs that this thread works on.
+    fn own_logs(&self) -> Vec<PartitionLog> {
+        let mut logs = self.logs.current.within(&self.directory);
+        logs.retain(|log| {
+            log.is_configured() && log.topic_partition().topic.is_internal() == self.is_internal
+        });
+        logs
     }
 
     /// The logs that are due for compaction, the dirtiest first.
     fn due(&self, refused: &Refused, deferred: &Deferred) -> Vec<PartitionLog> {
-        let mut logs = self.logs.current.within(&self.directory);
+        let mut logs = self.own_logs();
         logs.retain(|log| {
             let partition = log.topic_partition();
-            log.is_configured()
-                && !deferred.contains_key(partition)
-                && !refused.contains(&(log.topic_id(), partition.clone()))
+            !deferred.contains_key(partition) && !refused.contains(&(log.topic_id(), partition.clone()))
         });
         let rated = logs.into_iter().filter_map(|log| Some((plan_if_due(&log.place())?.dirty_ratio, log)));
         let mut due: Vec<_> = rated.collect();
@@ -239,6 +265,7 @@ mod tests {
             logs: Arc::clone(&manager.logs),
             mailbox: Arc::default(),
             is_enabled: true,
+            is_internal: false,
         };
         let place = log.place();
         let compaction = plan_if_due(&place).unwrap();

@@ -57,6 +57,8 @@ pub(super) struct Mailbox {
     pub(super) compaction_backoff: Mutex<Duration>,
     /// This directory's part of `log.cleaner.dedupe.buffer.size`.
     pub(super) compaction_keys_bytes: Mutex<Option<usize>>,
+    /// Held during the regular compaction of a log.
+    pub(super) compacting: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -74,12 +76,13 @@ impl MaintenanceWorker {
         let compaction_backoff = Mutex::new(Duration::from_millis(config.compaction_backoff_ms));
         let mailbox = Arc::new(Mailbox { compaction_backoff, ..Mailbox::default() });
 
-        let compactor = Compactor {
+        let [internal_compactor, compactor] = [true, false].map(|is_internal| Compactor {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
             mailbox: Arc::clone(&mailbox),
             is_enabled: config.compaction,
-        };
+            is_internal,
+        });
         let scrubber = Scrubber {
             directory: Arc::clone(&directory),
             logs: Arc::clone(&logs),
@@ -93,7 +96,7 @@ impl MaintenanceWorker {
         let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
 
         if crate::simulation::is_active() {
-            let stepped = Some(Stepped::new(work, compactor, scrubber, watcher));
+            let stepped = Some(Stepped::new(work, [internal_compactor, compactor], scrubber, watcher));
             return Ok(Self { mailbox, directory, threads: Mutex::default(), stepped });
         }
 
@@ -101,6 +104,7 @@ impl MaintenanceWorker {
         let timer = Arc::clone(&mailbox);
         let threads = vec![
             named("compactor").spawn(|| compactor.run())?,
+            named("compactor-internal").spawn(|| internal_compactor.run())?,
             named("scrubber").spawn(|| scrubber.run())?,
             named("file-watcher").spawn(|| watcher.run())?,
             named("stall-detector").spawn(move || watched.detect_stalls(|pause| timer.rest(pause)))?,

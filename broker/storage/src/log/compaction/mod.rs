@@ -18,11 +18,11 @@ pub(crate) use hold::TombstoneHold;
 pub(super) use keys::Keys;
 pub(crate) use reclamation::{Reclamation, ReclamationPolicy};
 pub(crate) use split::{Split, SplitBudget};
-pub(crate) use steps::{Step, StepRoom};
+pub(crate) use steps::{Step, StepRoom, Steps};
 pub(crate) use trial::Trial;
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -54,6 +54,9 @@ pub struct Compaction {
     segments: Vec<Arc<Segment>>,
     /// The first dirty offset: the log is already compacted below it.
     first_dirty: Offset,
+    /// The offsets whose keys are to be compared. The key map may fill before their end.
+    wanted: Range<Offset>,
+    extent: Extent,
     end_offset: Offset,
     /// The offset up to which this compaction can deduplicate keys.
     clean_end: Offset,
@@ -192,7 +195,9 @@ impl Log {
             all.iter().skip(1).map(|segment| segment.base_offset).chain(has_active.then_some(log_end));
         for (segment, next_offset) in all.iter().cloned().zip(next_offsets) {
             let age_ms = now_ms.saturating_sub(segment.latest_ms()?);
-            let is_young = age_ms < self.config.min_compaction_lag_ms;
+            // A timestamp in the future makes the age negative.
+            let is_young =
+                self.config.min_compaction_lag_ms > 0 && age_ms < self.config.min_compaction_lag_ms;
             if next_offset > first_dirty && is_young {
                 break;
             }
@@ -238,6 +243,8 @@ impl Log {
             config: self.config.clone(),
             segments,
             first_dirty,
+            wanted: first_dirty..end_offset,
+            extent,
             end_offset,
             clean_end: open.values().copied().fold(end_offset, Offset::min),
             last_of_producers: self
@@ -399,11 +406,11 @@ impl Compaction {
         }
     }
 
-    /// Builds the map of each key's latest offset in the dirty range. The range ends early if the map fills.
+    /// Builds the map of each key's latest offset in the wanted range. The range ends early if the map fills.
     fn read_keys(&mut self, memory_bytes: usize, stop: &AtomicBool) -> Result<Keys, CompactionError> {
         let mut keys = Keys::new(memory_bytes);
         let mut transactions = Transactions::new(&self.aborted, &self.open);
-        let first = self.segments.partition_point(|segment| segment.base_offset <= self.first_dirty);
+        let first = self.segments.partition_point(|segment| segment.base_offset <= self.wanted.start);
 
         for segment in self.segments.iter().skip(first.saturating_sub(1)) {
             let full = for_each_batch(&self.shared, segment, stop, |batch| {
@@ -413,8 +420,7 @@ impl Compaction {
                 if header.base_offset >= self.end_offset {
                     return Ok(ControlFlow::Break(self.end_offset));
                 }
-                let is_clean = header.next_offset() <= self.first_dirty;
-                if is_clean
+                if header.next_offset() <= self.wanted.start
                     || header.attributes.is_control()
                     || transactions.is_open(header)
                     || transactions.is_aborted(header)

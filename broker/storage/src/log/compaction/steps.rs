@@ -4,7 +4,7 @@
 //! The steps go from the log's start to its end, so a tombstone or a marker is removed only after the records
 //! that it applies to.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -13,7 +13,9 @@ use wire::ids::Offset;
 use super::filter::Filter;
 use super::keys::Keys;
 use super::transactions::Transactions;
-use super::{Compacted, Compaction, CompactionError, Group, for_each_batch};
+use super::{Compacted, Compaction, CompactionError, Extent, Group, for_each_batch};
+use crate::FileError;
+use crate::log::Log;
 use crate::log::segment::output::Output;
 use crate::log::segment::tail::fits_index;
 use crate::log::segment::{Segment, swap};
@@ -68,6 +70,13 @@ pub(crate) struct Oversized {
     transactions: Transactions,
 }
 
+/// The records whose keys did not fit into the map of a pass that has left earlier records dirty.
+#[derive(Debug)]
+pub(crate) struct Unread {
+    extent: Extent,
+    offsets: Range<Offset>,
+}
+
 /// The predicted result of compacting one segment.
 struct Estimate {
     size_bytes: u64,
@@ -76,7 +85,27 @@ struct Estimate {
     transactions: Transactions,
 }
 
+impl Log {
+    /// Plans a pass that removes what the `unread` records supersede. It does not compare the dirty records before
+    /// them, so it keeps all tombstones and leaves those records dirty.
+    pub(crate) fn plan_unread(&self, unread: &Unread, now_ms: i64) -> Result<Option<Compaction>, FileError> {
+        let Some(mut plan) = self.plan(unread.extent, now_ms)? else { return Ok(None) };
+        plan.wanted = unread.offsets.start.max(plan.first_dirty)..unread.offsets.end.min(plan.end_offset);
+        if plan.wanted.is_empty() {
+            return Ok(None);
+        }
+        plan.leave_dirty();
+        Ok(Some(plan))
+    }
+}
+
 impl Compaction {
+    /// Prepares for superseded records that stay in the log.
+    fn leave_dirty(&mut self) {
+        self.keeps_tombstones = true;
+        self.clean_end = self.clean_end.min(self.first_dirty);
+    }
+
     /// Builds the key map within `memory_bytes`, and prepares to compact step by step.
     pub(crate) fn into_steps(
         mut self,
@@ -145,10 +174,19 @@ impl Steps {
     /// markers must be retained too, and the next compaction has to process the same dirty range again.
     pub(crate) fn skip(&mut self, segment: Oversized) {
         debug_assert_eq!(segment.base_offset, self.next_offset, "only the next segment can be skipped");
-        self.plan.keeps_tombstones = true;
-        self.plan.clean_end = self.plan.clean_end.min(self.plan.first_dirty);
+        self.plan.leave_dirty();
         self.transactions = segment.transactions;
         self.next_offset = segment.next_offset;
+    }
+
+    /// Ends the pass. After a skipped segment or an open transaction, an ordinary next pass would fill its map with
+    /// the same keys. The result then says which records it would never reach.
+    pub(crate) fn finish(self) -> Option<Unread> {
+        let Compaction { extent, wanted, clean_end, end_offset, .. } = self.plan;
+        if clean_end >= end_offset || end_offset >= wanted.end {
+            return None;
+        }
+        Some(Unread { extent, offsets: end_offset..wanted.end })
     }
 
     fn written(&self, groups: Vec<Group>) -> Step {

@@ -111,6 +111,17 @@ pub(super) fn apply(log: &mut Log, write: &Write, sequence: &mut i32) {
     }
 }
 
+#[test]
+fn records_from_the_future_wait_only_for_a_compaction_lag() {
+    for (min_compaction_lag_ms, is_compacted) in [(0, true), (1, false)] {
+        let dir = in_memory();
+        let mut log = create(&dir, LogConfig { min_compaction_lag_ms, ..config() });
+        append(&mut log, &["old1", "new1"]);
+        settle(&mut log);
+        assert_eq!(compact(&mut log, NOW_MS - 3_600_000).unwrap(), is_compacted);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20))]
     #[test]

@@ -334,6 +334,45 @@ proptest! {
     }
 
     #[test]
+    fn a_skipped_segment_and_a_small_map_leave_no_later_key_twice(
+        later in proptest::collection::vec(write(), 10..40),
+        memory_bytes in 50_usize..250,
+        now_ms in NOW_MS..NOW_MS + 3000,
+    ) {
+        let dir = in_memory();
+        let mut log = written(&dir, &writes(), true);
+        let skipped_end = log.reader().end_offset();
+        let mut sequence = log.producers.get(ProducerId(1)).unwrap().last_sequence() + 1;
+        for writes in later.chunks(2) {
+            super::compaction::settle(&mut log);
+            writes.iter().for_each(|write| apply(&mut log, write, &mut sequence));
+        }
+        super::compaction::settle(&mut log);
+        let before = table(&log);
+
+        // The second round comes after the delete horizons that the first has set.
+        for now_ms in [NOW_MS, now_ms] {
+            let mut next = log.plan_compaction(now_ms).unwrap();
+            while let Some(plan) = next {
+                let mut steps = plan.into_steps(memory_bytes, &RUN).unwrap();
+                loop {
+                    match steps.next(room(STEP_BYTES), &RUN).unwrap() {
+                        Step::Written(compacted) => prop_assert!(log.install(compacted, now_ms).unwrap()),
+                        Step::TooLarge(segment) | Step::Shared(segment) => steps.skip(segment),
+                        Step::Done => break,
+                    }
+                }
+                prop_assert_eq!(&table(&log), &before);
+                next = steps.finish().and_then(|unread| log.plan_unread(&unread, now_ms).unwrap());
+            }
+        }
+        let later = committed(&log).into_iter().filter(|record| record.offset >= skipped_end);
+        let mut keys: Vec<_> = later.map(|record| record.key).collect();
+        keys.sort();
+        prop_assert!(keys.is_sorted_by(|a, b| a < b), "{:?}", keys);
+    }
+
+    #[test]
     fn a_split_changes_no_record_and_steps_keep_the_table(writes in proptest::collection::vec(write(), 20..50)) {
         let dir = in_memory();
         let mut log = written(&dir, &writes, true);

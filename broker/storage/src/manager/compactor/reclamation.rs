@@ -12,7 +12,7 @@ use crate::PartitionLog;
 use crate::clock::now_ms;
 use crate::directory::State;
 use crate::log::io::account::BLOCK_BYTES;
-use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step, Trial};
+use crate::log::{Compaction, Reclamation, ReclamationPolicy, Step, Steps, Trial};
 use crate::partition::Partition;
 
 /// The minimum backoff before an interrupted split or compaction of a log is retried.
@@ -30,35 +30,20 @@ pub(super) fn defer(deferred: &mut Deferred, log: &PartitionLog, began: Instant,
 }
 
 impl Compactor {
-    /// Splits or compacts each log to free space. Internal topics go first, because offset and transaction commits
-    /// depend on them.
+    /// Splits or compacts each log to free space.
     pub(super) fn reclaim_space(&self, deferred: &mut Deferred) {
         deferred.retain(|_, until| *until > Instant::now());
-        let mut logs = self.logs.current.within(&self.directory);
-        logs.retain(|log| log.is_configured() && !deferred.contains_key(log.topic_partition()));
-        let (internal, others): (Vec<_>, Vec<_>) =
-            logs.into_iter().partition(|log| log.topic_partition().topic.is_internal());
-        self.reclaim_from(&mut internal.iter(), deferred, false);
-        let mut others = others.iter();
-        while self.reclaim_from(&mut others, deferred, true) {
-            self.reclaim_from(&mut internal.iter(), deferred, false);
-        }
-    }
-
-    /// Frees space in each of `logs`. With `only_one`, stops after the first log that had anything to split or
-    /// compact. Returns whether it stopped early.
-    fn reclaim_from<'a>(
-        &self,
-        logs: &mut impl Iterator<Item = &'a PartitionLog>,
-        deferred: &mut Deferred,
-        only_one: bool,
-    ) -> bool {
+        let mut logs = self.own_logs();
+        logs.retain(|log| !deferred.contains_key(log.topic_partition()));
         let is_urgent = self.directory.is_reserve_low();
         let block_bytes = self.directory.last_space().block_bytes.clamp(BLOCK_BYTES, BLOCK_BYTES_MAX);
-        for log in logs.take_while(|_| self.directory.state() == State::Saturated) {
+        for log in &logs {
+            if self.directory.state() != State::Saturated {
+                return;
+            }
             let place = log.place();
             let began = Instant::now();
-            let is_internal = log.topic_partition().topic.is_internal();
+            let is_internal = self.is_internal;
             let policy =
                 ReclamationPolicy { may_compact: self.is_enabled, is_urgent, is_internal, block_bytes };
             let Some(Some(reclamation)) = place.change_in_step(|log| log.plan_reclamation(policy, now_ms()))
@@ -70,11 +55,7 @@ impl Compactor {
             if !matches!(std::panic::catch_unwind(work), Ok(Some(()))) {
                 defer(deferred, log, began, RETRY);
             }
-            if only_one {
-                return true;
-            }
         }
-        false
     }
 
     /// Runs a split or compaction to free space. `None` if the log is to be left alone for a while.
@@ -111,9 +92,21 @@ impl Compactor {
 
     /// Compacts a few segments at a time. Returns whether there was room for each, or `None` if it was interrupted.
     /// Completed steps are kept.
-    pub(super) fn compact_in_steps(&self, place: &Partition, compaction: Compaction) -> Option<bool> {
+    pub(super) fn compact_in_steps(&self, place: &Partition, mut compaction: Compaction) -> Option<bool> {
         let stop = &self.directory.is_closing;
-        let mut steps = place.prepare_step(|| compaction.into_steps(self.keys_bytes(), stop))?;
+        let mut is_complete = true;
+        loop {
+            let mut steps = place.prepare_step(|| compaction.into_steps(self.keys_bytes(), stop))?;
+            is_complete &= self.run_steps(place, &mut steps)?;
+            let Some(unread) = steps.finish() else { return Some(is_complete) };
+            compaction = place.change_in_step(|log| log.plan_unread(&unread, now_ms()))??;
+            place.flush().ok()?;
+        }
+    }
+
+    /// Runs one pass over the log. Returns whether it skipped no segment.
+    fn run_steps(&self, place: &Partition, steps: &mut Steps) -> Option<bool> {
+        let stop = &self.directory.is_closing;
         let mut is_complete = true;
         loop {
             let room = self.directory.step_room();

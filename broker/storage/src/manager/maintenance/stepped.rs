@@ -11,7 +11,7 @@ use crate::simulation::Task;
 
 pub(super) struct Stepped {
     work: Work,
-    compactor: Compactor,
+    compactors: [Compactor; 2],
     scrubber: Scrubber,
     watcher: FileWatcher,
     /// The directories that await removal, and the log directory's state in the previous round.
@@ -25,13 +25,18 @@ impl std::fmt::Debug for Stepped {
 }
 
 impl Stepped {
-    pub(super) fn new(work: Work, compactor: Compactor, scrubber: Scrubber, watcher: FileWatcher) -> Self {
-        Self { work, compactor, scrubber, watcher, between_rounds: Mutex::new((Vec::new(), State::Online)) }
+    pub(super) fn new(
+        work: Work,
+        compactors: [Compactor; 2],
+        scrubber: Scrubber,
+        watcher: FileWatcher,
+    ) -> Self {
+        Self { work, compactors, scrubber, watcher, between_rounds: Mutex::new((Vec::new(), State::Online)) }
     }
 
     fn run(&self, task: Task) {
         match task {
-            Task::Compaction => self.compactor.run_once(),
+            Task::Compaction => self.compactors.iter().for_each(Compactor::run_once),
             Task::Scrub => drop(self.scrubber.pass()),
             Task::WatchFiles => self.watcher.run_once(),
             Task::Maintenance | Task::Retention | Task::Checkpoint => self.maintain(task),
