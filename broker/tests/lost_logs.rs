@@ -1,8 +1,10 @@
-//! A partition whose only log is in a directory that has left `log.dirs` does not start again at offset 0.
+//! A partition whose only log is in a directory that has left `log.dirs`, or is not mounted, does not start again at offset 0.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quotafs::QuotaDir;
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 
 use crate::cluster::{Cluster, until};
 use crate::disk_pressure::support::start_with_two_disks;
@@ -93,5 +95,54 @@ async fn a_stale_follower_is_not_elected_in_its_place() {
     cluster.member(2).set("log.dirs", both);
     cluster.start_member(2).await;
     assert_eq!(cluster.read_all("t").await, ["both", "only on 2"]);
+    cluster.stop().await;
+}
+
+/// Adds `second` to a node whose first directory has no room to list it, and puts `t` there.
+async fn with_an_unlisted_directory(second: &Path) -> Cluster {
+    let mut cluster = Cluster::start(1).await;
+    cluster.create_topic_on("kept", &[1]).await;
+    cluster.produce_until_accepted("kept", "old", 100).await;
+    let first = &cluster.member(1).disk;
+    let full = Rule::new("full", Effect::Errno(ErrorNumber(Errno::NOSPC)));
+    first.faults().add(full.on([Operation::Write]).at(".plimsoll_directories.tmp")).unwrap();
+    let directories = [first.path().to_owned(), second.to_owned()];
+    restart_with(&mut cluster, &directories).await;
+    cluster.create_topic_on("t", &[1]).await;
+    cluster.produce_until_accepted("t", "old", 100).await;
+    assert!(second.join("t-0").exists());
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_that_is_added_to_a_full_node_is_listed_once_there_is_space() {
+    let second = tempfile::tempdir().unwrap();
+    let mut cluster = with_an_unlisted_directory(second.path()).await;
+    let first = &cluster.member(1).disk;
+    first.faults().clear();
+    let known = || std::fs::read_to_string(first.path().join(".plimsoll_directories")).unwrap_or_default();
+    until("it is listed", async || known().lines().any(|line| Path::new(line) == second.path())).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_partition_of_an_unlisted_directory_is_offline_while_its_disk_is_not_mounted() {
+    let folder = tempfile::tempdir().unwrap();
+    let [second, unmounted] = ["second", "unmounted"].map(|name| folder.path().join(name));
+    let mut cluster = with_an_unlisted_directory(&second).await;
+    cluster.stop_member(1).await;
+    std::fs::rename(&second, &unmounted).unwrap();
+    // At the second start the mount point is formatted already.
+    for _ in 0..2 {
+        cluster.start_member(1).await;
+        assert_offline(&cluster).await;
+        cluster.stop_member(1).await;
+    }
+
+    std::fs::remove_dir_all(&second).unwrap();
+    std::fs::rename(&unmounted, &second).unwrap();
+    cluster.start_member(1).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "new"]);
     cluster.stop().await;
 }

@@ -45,6 +45,7 @@ use ballast::SharedBallast;
 pub use controller::InitialVotersError;
 pub(crate) use controller::quorum_path;
 use controller::{RunningController, Shared};
+use known_directories::KnownDirectories;
 use listeners::Listeners;
 use metrics::ServedMetrics;
 
@@ -254,8 +255,9 @@ impl RunningBroker {
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
 
         metrics.starting("loading the log directories");
+        let blank_directories = known_directories::blank(&log_dirs(&config));
         let logs = open_logs(&config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
-        let removed_directories = known_directories::update(directories(&config));
+        let known_directories = KnownDirectories::update(directories(&config), &blank_directories);
 
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
@@ -283,7 +285,7 @@ impl RunningBroker {
             &lifecycle,
             ready,
             tiering.as_ref().map(|tiering| tiering.storage()),
-            removed_directories,
+            known_directories.removed(),
         );
         replicas.set_fetcher_count(settings::replica_fetchers(&config));
 
@@ -310,6 +312,8 @@ impl RunningBroker {
             connections: TaskTracker::new(),
         };
         metrics.add_problems(health::problems(&running));
+        metrics.add_problems(known_directories.problems());
+        running.connections.spawn(known_directories.retry(running.stop.clone()));
 
         let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or_default();
         let metadata = running.lifecycle.metadata();

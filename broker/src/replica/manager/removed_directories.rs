@@ -38,8 +38,9 @@ impl ReplicaManager {
         } else if assigned != Some(DirectoryId::LOST) || !*self.ready.borrow() {
             tracing::error!(
                 partition = %name,
-                "replica is offline: its log may be in a directory that was removed from log.dirs, and no other \
-                 replica leads. Add the directory again, or set {UNCLEAN_ELECTION}=true on the topic to start it empty"
+                "replica is offline: its log may be in a directory that was removed from log.dirs or is not mounted, \
+                 and no other replica leads. Add or mount the directory again, or set {UNCLEAN_ELECTION}=true on the \
+                 topic to start it empty"
             );
             self.report_offline(id, assigned);
         }
