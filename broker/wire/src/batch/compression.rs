@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use bytes::{Buf as _, Bytes};
 
 use super::snappy::{self, SnappyReader};
+use super::zstd_encoder;
 
 /// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -130,7 +131,7 @@ impl Compression {
                 encoder.finish().map(drop).map_err(io::Error::other)
             }
             Self::Zstd => {
-                zstd::stream::copy_encode(input, output, level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL))
+                zstd_encoder::compress(input, level.unwrap_or(zstd::DEFAULT_COMPRESSION_LEVEL), output)
             }
         }
     }

@@ -22,6 +22,7 @@ mod snappy;
 mod transcode;
 mod varint;
 mod walk;
+mod zstd_encoder;
 mod zstd_window;
 
 pub use builder::BatchBuilder;
