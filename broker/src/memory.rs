@@ -1,5 +1,7 @@
 //! Determines the process's memory budget, and divides it among the buffers that grow with load.
 
+pub(crate) mod sessions;
+
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
@@ -37,8 +39,8 @@ pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 });
 
 impl Budget {
-    /// The memory allowed for each of these uses: caching log tails, caching remote reads, uploads, and replica
-    /// fetches.
+    /// The memory allowed for each of these uses: caching log tails, caching remote reads, uploads, replica
+    /// fetches, fetch sessions, and share sessions.
     pub(crate) fn cache_bytes(self) -> usize {
         self.limit(usize::MAX) / 2
     }

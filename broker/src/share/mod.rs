@@ -30,6 +30,8 @@ use wire::records::share_state::SharePartitionKey;
 use crate::config::BrokerConfig;
 use crate::coordinators::{Coordinators, Persister};
 use crate::lifecycle::Metadata;
+use crate::memory::BUDGET;
+use crate::memory::sessions::SessionLimits;
 use crate::replica::{Partition, ReplicaManager};
 
 pub(crate) use partition::{AcquiredBatches, SharePartition, Wanted};
@@ -72,7 +74,10 @@ impl Shares {
             persister: Arc::clone(coordinators.persister()),
             coordinators,
             slots: Mutex::default(),
-            sessions: ShareSessions::new(sessions_max),
+            sessions: ShareSessions::new(SessionLimits {
+                count_max: sessions_max,
+                bytes_max: BUDGET.cache_bytes(),
+            }),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         })

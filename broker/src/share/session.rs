@@ -2,7 +2,6 @@
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use coordinator::journal::owned_text;
 use kafka_protocol::ResponseError;
@@ -11,8 +10,10 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use wire::ids::TopicId;
 
-/// A session used within this time is not evicted.
-const IDLE_MIN: Duration = Duration::from_secs(120);
+use crate::memory::sessions::{CachedSession, SessionLimits};
+
+/// The memory of a partition in a session and in its waiting fetch.
+const PARTITION_BYTES: usize = 256;
 
 /// The session epochs that open and close a session.
 const INITIAL_EPOCH: i32 = 0;
@@ -48,20 +49,30 @@ struct Session {
     peer: SocketAddr,
     next_epoch: i32,
     used: Instant,
+    group_id_bytes: usize,
     partitions: Vec<Shared>,
+}
+
+impl CachedSession for Session {
+    fn bytes(&self) -> usize {
+        self.group_id_bytes + self.partitions.len() * PARTITION_BYTES
+    }
+
+    fn used(&self) -> Instant {
+        self.used
+    }
 }
 
 /// All share sessions of this broker.
 #[derive(Debug)]
 pub(crate) struct ShareSessions {
     sessions: Mutex<HashMap<Member, Session>>,
-    /// `group.share.max.share.sessions`
-    count_max: usize,
+    limits: SessionLimits,
 }
 
 impl ShareSessions {
-    pub(super) fn new(count_max: usize) -> Self {
-        Self { sessions: Mutex::default(), count_max }
+    pub(super) fn new(limits: SessionLimits) -> Self {
+        Self { sessions: Mutex::default(), limits }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Member, Session>> {
@@ -82,18 +93,17 @@ impl ShareSessions {
         let mut sessions = self.lock();
         if epoch == INITIAL_EPOCH {
             sessions.remove(member);
-            if sessions.len() >= self.count_max {
-                let idle = sessions.iter().min_by_key(|(_, session)| session.used);
-                let idle = idle.filter(|(_, session)| now.saturating_duration_since(session.used) > IDLE_MIN);
-                let idle = idle.map(|(member, _)| member.clone());
-                sessions.remove(&idle.ok_or(ResponseError::ShareSessionLimitReached)?);
-            }
-            let mut session = Session { peer, next_epoch: 1, used: now, partitions: Vec::new() };
+            let group_id_bytes = member.group_id.len();
+            let mut session =
+                Session { peer, next_epoch: 1, used: now, group_id_bytes, partitions: Vec::new() };
             let action = session.update(added, forgotten);
+            if !self.limits.make_room(&mut sessions, session.bytes(), now) {
+                return Err(ResponseError::ShareSessionLimitReached);
+            }
             let member =
                 Member { group_id: owned_text(&member.group_id), member_id: owned_text(&member.member_id) };
             sessions.insert(member, session);
-            debug_assert!(sessions.len() <= self.count_max, "the share sessions are bounded");
+            debug_assert!(sessions.len() <= self.limits.count_max, "the share sessions are bounded");
             return Ok(action);
         }
         let session = sessions.get_mut(member).ok_or(ResponseError::ShareSessionNotFound)?;
@@ -106,7 +116,22 @@ impl ShareSessions {
         }
         session.next_epoch = if epoch == i32::MAX { 1 } else { epoch + 1 };
         session.used = now;
-        Ok(session.update(added, forgotten))
+        let before_count = session.partitions.len();
+        let action = session.update(added, forgotten);
+        if session.partitions.len() <= before_count {
+            return Ok(action);
+        }
+
+        let (member, mut session) =
+            sessions.remove_entry(member).ok_or(ResponseError::ShareSessionNotFound)?;
+        let fits = self.limits.make_room(&mut sessions, session.bytes(), now);
+        if !fits {
+            // The session stays, so that the member's records are released when it ends.
+            session.partitions.truncate(before_count);
+            session.partitions.shrink_to_fit();
+        }
+        sessions.insert(member, session);
+        if fits { Ok(action) } else { Err(ResponseError::ShareSessionLimitReached) }
     }
 
     /// Removes the sessions of a closed connection, and returns their members and partitions.
@@ -134,6 +159,7 @@ impl Session {
         excluded.extend(&self.partitions);
         let mut added = HashSet::new();
         self.partitions.extend(named.filter(|it| !excluded.contains(it) && added.insert(*it)));
+        self.partitions.shrink_to(self.partitions.len() * 2);
         SessionAction::Read { partitions: self.partitions.clone(), added }
     }
 }
@@ -163,7 +189,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_session_remembers_partitions_until_it_ends() {
-        let sessions = ShareSessions::new(1);
+        let sessions = ShareSessions::new(SessionLimits { count_max: 1, bytes_max: usize::MAX });
         let one = member("one");
         let now = Instant::now();
         let next = |epoch, added: &[i32], forgotten: &[i32]| {
@@ -183,5 +209,21 @@ mod tests {
         assert!(sessions.next(&member("other"), peer(2), 0, [].into_iter(), &[], now).is_ok());
         assert_eq!(sessions.left(peer(1)), []);
         assert_eq!(sessions.left(peer(2)), [(member("other"), vec![])]);
+    }
+
+    #[tokio::test]
+    async fn sessions_hold_no_more_partitions_than_their_memory_allows() {
+        let sessions = ShareSessions::new(SessionLimits { count_max: 100, bytes_max: 11 * PARTITION_BYTES });
+        let now = Instant::now();
+        let next = |id, epoch, added: std::ops::Range<i32>, now| {
+            sessions.next(&member(id), peer(1), epoch, added.map(shared), &[], now).map(drop)
+        };
+        let refused = Err(ResponseError::ShareSessionLimitReached);
+        assert_eq!(next("one", 0, 0..8, now), Ok(()));
+        assert_eq!(next("two", 0, 0..3, now), refused);
+        assert_eq!(next("two", 0, 0..2, now), Ok(()));
+        assert_eq!(next("two", 1, 2..3, now), refused);
+        assert_eq!(next("two", 2, 2..3, now + crate::memory::sessions::SESSION_IDLE_MIN * 2), Ok(()));
+        assert_eq!(sessions.left(peer(1)), [(member("two"), (0..3).map(shared).collect())]);
     }
 }

@@ -1,18 +1,22 @@
 //! Consumer fetch sessions (KIP-227): a client lists its partitions once, and then sends only changes.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchRequest};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// The minimum idle time before a session can be evicted, like Kafka's `min.incremental.fetch.session.eviction.ms`.
-const IDLE_MIN: Duration = Duration::from_secs(120);
+use crate::memory::BUDGET;
+use crate::memory::sessions::{CachedSession, SessionLimits};
+
+/// The memory of a partition in a session and in its waiting fetch, without the topic's name.
+const PARTITION_BYTES: usize = 1 << 10;
 /// The session epoch of a request that is sessionless or closes its session.
 pub(super) const FINAL_EPOCH: i32 = -1;
 /// The session epoch of a request that opens a session.
@@ -32,6 +36,11 @@ impl Key {
     pub(super) fn detached(&self) -> Self {
         Self { topic: StrBytes::from_string(self.topic.to_string()), ..self.clone() }
     }
+
+    /// The memory that a session is charged for this partition.
+    fn charge_bytes(&self) -> usize {
+        PARTITION_BYTES + self.topic.len()
+    }
 }
 
 /// A partition to fetch, with its fetch offset and limits.
@@ -46,6 +55,8 @@ pub(crate) struct Context {
     incremental: bool,
     /// The partitions, least recently served first.
     pub(crate) wanted: Vec<Wanted>,
+    /// The memory of an incremental fetch. A full fetch is charged as a request.
+    _memory: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug)]
@@ -58,6 +69,18 @@ struct Session {
     slots: HashMap<Key, u64>,
     wanted: BTreeMap<u64, Entry>,
     next_slot: u64,
+    /// The sum of the partitions' charges.
+    bytes: usize,
+}
+
+impl CachedSession for Session {
+    fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    fn used(&self) -> Instant {
+        self.used
+    }
 }
 
 #[derive(Debug)]
@@ -72,16 +95,23 @@ struct Entry {
 /// The broker's cache of consumer fetch sessions.
 #[derive(Debug)]
 pub struct Sessions {
-    /// `max.incremental.fetch.session.cache.slots`.
-    max: usize,
+    limits: SessionLimits,
     open: Mutex<HashMap<i32, Session>>,
+    /// The bytes of the sessions that incremental fetches have copied. It runs out only if fetches outlive their
+    /// sessions, or a client sends several at a time.
+    fetching: Arc<Semaphore>,
 }
 
 impl Sessions {
-    /// Creates a cache for at most `max` sessions.
+    /// Creates a cache for at most `max` sessions, and for no more partitions than the memory budget allows.
     #[must_use]
     pub fn new(max: usize) -> Self {
-        Self { max, open: Mutex::default() }
+        Self::with_limits(SessionLimits { count_max: max, bytes_max: BUDGET.cache_bytes() })
+    }
+
+    fn with_limits(limits: SessionLimits) -> Self {
+        let fetching = Arc::new(Semaphore::new(limits.bytes_max.min(Semaphore::MAX_PERMITS)));
+        Self { limits, open: Mutex::default(), fetching }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<i32, Session>> {
@@ -103,7 +133,7 @@ impl Sessions {
             }
             let wanted = distinct(named(request));
             let session_id = if epoch == INITIAL_EPOCH { self.open(&wanted, uses_topic_ids, now) } else { 0 };
-            return Ok(Context { session_id, incremental: false, wanted });
+            return Ok(Context { session_id, incremental: false, wanted, _memory: None });
         }
         let mut sessions = self.lock();
         let session = sessions.get_mut(&id).ok_or(ResponseError::FetchSessionIdNotFound)?;
@@ -115,24 +145,32 @@ impl Sessions {
         }
         session.next_epoch = next_epoch(epoch);
         session.used = now;
-        session.update(request);
+        let before_bytes = session.bytes;
+        session.update(request, self.limits.bytes_max);
         if session.wanted.is_empty() {
             sessions.remove(&id);
-            return Ok(Context { session_id: 0, incremental: false, wanted: Vec::new() });
+            return Ok(Context { session_id: 0, incremental: false, wanted: Vec::new(), _memory: None });
         }
+
+        // Without memory the session ends. The client then sends a full fetch.
+        let ended = ResponseError::FetchSessionIdNotFound;
+        let session = sessions.remove(&id).ok_or(ended)?;
+        if session.bytes > before_bytes && !self.limits.make_room(&mut sessions, session.bytes, now) {
+            return Err(ended);
+        }
+        let bytes = u32::try_from(session.bytes).map_err(|_| ended)?;
+        let memory = Arc::clone(&self.fetching).try_acquire_many_owned(bytes).map_err(|_| ended)?;
         let wanted = session.wanted.values().map(|entry| entry.wanted.clone()).collect();
-        Ok(Context { session_id: id, incremental: true, wanted })
+        sessions.insert(id, session);
+        Ok(Context { session_id: id, incremental: true, wanted, _memory: Some(memory) })
     }
 
     /// Opens a session and returns its id, or 0 if the cache is full.
     fn open(&self, wanted: &[Wanted], uses_topic_ids: bool, now: Instant) -> i32 {
+        let bytes = wanted.iter().map(|(key, _)| key.charge_bytes()).sum();
         let mut sessions = self.lock();
-        if sessions.len() >= self.max {
-            let idle = sessions.iter().min_by_key(|(_, session)| session.used);
-            match idle.map(|(id, session)| (*id, session.used)) {
-                Some((id, used)) if now.saturating_duration_since(used) > IDLE_MIN => sessions.remove(&id),
-                _ => return 0,
-            };
+        if !self.limits.make_room(&mut sessions, bytes, now) {
+            return 0;
         }
         let id = std::iter::repeat_with(|| rand::random_range(1..i32::MAX));
         let Some(id) = id.into_iter().find(|id| !sessions.contains_key(id)) else { return 0 };
@@ -143,12 +181,13 @@ impl Sessions {
             slots: HashMap::with_capacity(wanted.len()),
             wanted: BTreeMap::new(),
             next_slot: 0,
+            bytes: 0,
         };
         for (key, partition) in wanted {
-            session.put((key.detached(), partition.clone()));
+            session.put(key, partition.clone());
         }
         sessions.insert(id, session);
-        debug_assert!(sessions.len() <= self.max, "the fetch sessions are bounded");
+        debug_assert!(sessions.len() <= self.limits.count_max, "the fetch sessions are bounded");
         id
     }
 
@@ -202,23 +241,36 @@ pub(super) fn forgotten(request: &mut FetchRequest) -> impl Iterator<Item = Key>
 }
 
 impl Session {
-    fn update(&mut self, mut request: FetchRequest) {
+    /// Applies an incremental request. It stops early once the session is larger than `bytes_max`.
+    fn update(&mut self, mut request: FetchRequest, bytes_max: usize) {
         for key in forgotten(&mut request) {
             if let Some(slot) = self.slots.remove(&key) {
                 self.wanted.remove(&slot);
+                self.bytes -= key.charge_bytes();
             }
         }
         for (key, partition) in named(request) {
-            match self.slots.get(&key).and_then(|slot| self.wanted.get_mut(slot)) {
-                Some(entry) => entry.wanted.1 = partition,
-                None => self.put((key.detached(), partition)),
+            self.put(&key, partition);
+            if self.bytes > bytes_max {
+                return;
             }
         }
+        self.slots.shrink_to(self.slots.len() * 2);
     }
 
-    fn put(&mut self, wanted: Wanted) {
-        self.slots.insert(wanted.0.clone(), self.next_slot);
-        self.wanted.insert(self.next_slot, Entry { wanted, last_sent: None, was_known: false });
+    /// Adds a partition, or replaces its fetch offset and limits.
+    fn put(&mut self, key: &Key, mut partition: FetchPartition) {
+        // Unknown fields would keep the whole request buffer in memory.
+        partition.unknown_tagged_fields.clear();
+        if let Some(entry) = self.slots.get(key).and_then(|slot| self.wanted.get_mut(slot)) {
+            entry.wanted.1 = partition;
+            return;
+        }
+        let key = key.detached();
+        self.bytes += key.charge_bytes();
+        self.slots.insert(key.clone(), self.next_slot);
+        self.wanted
+            .insert(self.next_slot, Entry { wanted: (key, partition), last_sent: None, was_known: false });
         self.next_slot += 1;
         debug_assert_eq!(self.slots.len(), self.wanted.len(), "a session has each partition once");
     }
@@ -251,10 +303,13 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use kafka_protocol::messages::TopicName;
     use kafka_protocol::messages::fetch_request::{FetchTopic, ForgottenTopic};
 
     use super::*;
+    use crate::memory::sessions::SESSION_IDLE_MIN;
 
     const SESSIONS_MAX: usize = 100;
 
@@ -328,8 +383,84 @@ mod tests {
             assert_ne!(sessions.begin(request(0, 0, &[]), false, now).unwrap().session_id, 0);
         }
         assert_eq!(sessions.begin(request(0, 0, &[]), false, now).unwrap().session_id, 0);
-        let later = now + IDLE_MIN + Duration::from_secs(1);
+        let later = now + SESSION_IDLE_MIN + Duration::from_secs(1);
         assert_ne!(sessions.begin(request(0, 0, &[]), false, later).unwrap().session_id, 0);
         assert_eq!(sessions.lock().len(), SESSIONS_MAX);
+    }
+
+    /// A cache with memory for ten partitions of the topic `a`.
+    fn small_cache() -> Sessions {
+        Sessions::with_limits(SessionLimits {
+            count_max: SESSIONS_MAX,
+            bytes_max: 10 * (PARTITION_BYTES + 1),
+        })
+    }
+
+    fn partitions(range: std::ops::Range<i32>) -> Vec<(i32, i64)> {
+        range.map(|partition| (partition, 0)).collect()
+    }
+
+    #[tokio::test]
+    async fn a_consumer_beyond_the_memory_limit_is_served_without_a_session() {
+        let sessions = small_cache();
+        let now = Instant::now();
+        let open = |count, now| sessions.begin(request(0, 0, &partitions(0..count)), false, now).unwrap();
+        let oldest = open(4, now).session_id;
+        let newer = open(4, now + Duration::from_secs(1)).session_id;
+        let refused = open(4, now + SESSION_IDLE_MIN);
+        assert_eq!((refused.session_id, refused.wanted.len()), (0, 4));
+
+        let later = now + SESSION_IDLE_MIN * 2;
+        assert_eq!(open(11, later).session_id, 0);
+        assert_ne!(open(4, later).session_id, 0);
+        assert_eq!([oldest, newer].map(|id| sessions.lock().contains_key(&id)), [false, true]);
+    }
+
+    #[tokio::test]
+    async fn fetches_that_overlap_do_not_multiply_the_memory_of_their_session() {
+        let sessions = small_cache();
+        let now = Instant::now();
+        let id = sessions.begin(request(0, 0, &partitions(0..10)), false, now).unwrap().session_id;
+        drop(sessions.begin(request(id, 1, &[]), false, now).unwrap());
+        let _waiting = sessions.begin(request(id, 2, &[]), false, now).unwrap();
+        let error = sessions.begin(request(id, 3, &[]), false, now).unwrap_err();
+        assert_eq!(error, ResponseError::FetchSessionIdNotFound);
+    }
+
+    #[tokio::test]
+    async fn no_sequence_of_requests_exceeds_the_memory_limit_or_loses_a_partition() {
+        use rand::{RngExt as _, SeedableRng as _};
+
+        let mut random = rand::rngs::StdRng::seed_from_u64(0);
+        let sessions = small_cache();
+        let mut now = Instant::now();
+        // Each consumer's session id, next epoch and number of partitions.
+        let mut consumers = [(0, 0, 0); 4];
+        for _ in 0..5000 {
+            now += Duration::from_secs(random.random_range(0..40));
+            let consumer = &mut consumers[random.random_range(0..4_usize)];
+            if random.random_bool(0.1) {
+                *consumer = (0, 0, 0);
+            }
+            let (id, epoch, before) = *consumer;
+            let count = random.random_range(1..13);
+            let forgotten = ForgottenTopic::default()
+                .with_topic(TopicName(StrBytes::from_static_str("a")))
+                .with_partitions((count..before).collect());
+            let request = request(id, epoch, &partitions(before..count));
+            *consumer = (0, 0, 0);
+            match sessions.begin(request.with_forgotten_topics_data(vec![forgotten]), false, now) {
+                Ok(context) => {
+                    assert_eq!(offsets(&context), partitions(0..count));
+                    if context.session_id != 0 {
+                        *consumer = (context.session_id, epoch + 1, count);
+                    }
+                }
+                Err(error) => assert_eq!(error, ResponseError::FetchSessionIdNotFound),
+            }
+            let open = sessions.lock();
+            assert!(open.values().all(|it| it.bytes == it.wanted.len() * (PARTITION_BYTES + 1)));
+            assert!(open.values().map(|it| it.wanted.len()).sum::<usize>() <= 10);
+        }
     }
 }
