@@ -12,12 +12,10 @@ use wire::ids::{LeaderEpoch, Offset};
 
 use super::batches::{pack, replay};
 use super::clock::Clock;
+use super::load_memory::{LoadMemory, READ_BYTES};
 use super::shard::Shard;
 use crate::join::join_all;
 use crate::replica::{Acks, Partition, ReplicaError};
-
-/// The size of one read during loading.
-const READ_BYTES: usize = 4 << 20;
 
 const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -47,6 +45,7 @@ pub(super) async fn load(
     machine: &mut impl CoordinatorShard,
     replica: &Partition,
     clock: Clock,
+    memory: &LoadMemory,
 ) -> Result<Offset, LoadError> {
     replica.until_appends_end().await;
     let log = replica.log();
@@ -57,6 +56,7 @@ pub(super) async fn load(
     machine.set_batch_bytes_max(batch_bytes_max(replica));
     while next < end {
         let from = next;
+        let _memory = memory.reserve(log.directory()).await;
         let read = log.read(next, READ_BYTES, end, true).await.map_err(ReplicaError::from)?;
         for batch in Batches::new(read.into_bytes()) {
             let batch = batch?;

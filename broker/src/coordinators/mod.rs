@@ -10,6 +10,7 @@ mod config;
 pub mod internal_topics;
 mod lead;
 mod leaders;
+mod load_memory;
 mod markers;
 mod name_changes;
 mod peers;
@@ -96,10 +97,12 @@ impl Coordinators {
         let peers = Arc::new(Peers::new(me, config.inter_broker_listener.clone(), lifecycle));
         let persister = Arc::new(Persister::new(me, Arc::clone(&peers), metadata.clone()));
 
+        let load_memory = Arc::new(load_memory::LoadMemory::default());
         let for_groups = Arc::clone(&persister);
         let groups = Shards::new(
             OFFSETS_TOPIC,
             BelowMinIsr::Serve,
+            Arc::clone(&load_memory),
             Arc::clone(replicas),
             metadata.clone(),
             move |now| Groups::new(Arc::clone(&group_config), Arc::clone(&topics) as _, now),
@@ -110,6 +113,7 @@ impl Coordinators {
         let share_states = Shards::new(
             SHARE_STATE_TOPIC,
             BelowMinIsr::Serve,
+            Arc::clone(&load_memory),
             Arc::clone(replicas),
             metadata.clone(),
             |_| ShareStates::default(),
@@ -124,6 +128,7 @@ impl Coordinators {
         let transactions = Shards::new(
             TRANSACTIONS_TOPIC,
             BelowMinIsr::Wait,
+            Arc::clone(&load_memory),
             Arc::clone(replicas),
             metadata.clone(),
             move |_| Transactions::new(Arc::clone(&transaction_config)).following(version.clone()),

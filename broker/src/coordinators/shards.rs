@@ -18,6 +18,7 @@ use wire::ids::{LeaderEpoch, Offset, TopicId};
 
 use super::clock::Clock;
 use super::lead::{UnknownOutcome, load, until_committed, until_committed_or_stuck, write};
+use super::load_memory::LoadMemory;
 use super::shard::Shard;
 use crate::lifecycle::Metadata;
 use crate::network::Backoff;
@@ -59,6 +60,7 @@ pub(super) struct Shards<M> {
     topic: &'static str,
     below_min_isr: BelowMinIsr,
     clock: Clock,
+    load_memory: Arc<LoadMemory>,
     replicas: Arc<ReplicaManager>,
     metadata: watch::Receiver<Metadata>,
     make: Box<dyn Fn(Millis) -> M + Send + Sync>,
@@ -70,6 +72,7 @@ impl<M: CoordinatorShard> Shards<M> {
     pub(super) fn new(
         topic: &'static str,
         below_min_isr: BelowMinIsr,
+        load_memory: Arc<LoadMemory>,
         replicas: Arc<ReplicaManager>,
         metadata: watch::Receiver<Metadata>,
         make: impl Fn(Millis) -> M + Send + Sync + 'static,
@@ -81,6 +84,7 @@ impl<M: CoordinatorShard> Shards<M> {
             topic,
             below_min_isr,
             clock,
+            load_memory,
             replicas,
             metadata,
             make: Box::new(make),
@@ -131,7 +135,12 @@ impl<M: CoordinatorShard> Shards<M> {
 
     /// Every coordinator on this broker. Fails if any is still loading.
     pub(super) fn all(&self) -> Result<Vec<Arc<Shard<M>>>, ResponseError> {
+        // The metadata names this broker as a leader a moment before that partition's task begins to load.
+        let led = self.led(&self.metadata.borrow().image);
         let states = self.states.read();
+        if led.keys().any(|partition| !states.contains_key(partition)) {
+            return Err(ResponseError::CoordinatorLoadInProgress);
+        }
         let serving = |state: &ShardState<M>| match state {
             ShardState::Serving(shard) => Ok(Arc::clone(shard)),
             ShardState::Loading | ShardState::Unloadable(_) => Err(ResponseError::CoordinatorLoadInProgress),
@@ -292,7 +301,7 @@ impl<M: CoordinatorShard> Shards<M> {
         let replica = self.replicas.find(self.topic, id.0, partition).ok()?;
         replica.leading(|leader| leader.epoch()).filter(|leading| *leading == epoch)?;
         let mut machine = (self.make)(self.clock.now());
-        let end = match load(&mut machine, &replica, self.clock).await {
+        let end = match load(&mut machine, &replica, self.clock, &self.load_memory).await {
             Ok(end) => end,
             Err(error) => {
                 tracing::warn!(topic = self.topic, partition, %error, "a coordinator cannot be loaded yet");

@@ -1,5 +1,6 @@
 //! Requests and their responses stay within the memory that they are charged.
 
+pub(crate) mod coordinators;
 pub(crate) mod fetches;
 #[cfg(target_env = "gnu")]
 mod heap;
