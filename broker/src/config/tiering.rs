@@ -85,6 +85,10 @@ pub(crate) fn store_error(store: &StoreConfig, error: &StoreConfigError) -> Conf
             }
             None => ConfigError::new(name, "...", error.to_string()),
         },
+        StoreConfigError::Unprintable { name } => {
+            let prefix = if store.options.contains_key(name) { OPTION_PREFIX } else { "" };
+            ConfigError::new(&format!("{prefix}{name}"), "...", error.to_string())
+        }
         _ if store.url.contains(['@', '?']) => ConfigError::new(URL, "...", error.to_string()),
         _ => ConfigError::new(URL, &store.url, error.to_string()),
     }

@@ -1,6 +1,7 @@
 //! Reconciles this broker's replicas with the metadata and with the state of their log directories.
 
 mod damage;
+mod disabled_tiering;
 mod disposition;
 mod found_epochs;
 mod local_log;
@@ -178,6 +179,7 @@ impl ReplicaManager {
         manager.spawn(Arc::clone(&manager).start_excess_replicas());
         manager.spawn(Arc::clone(&manager).tick());
         manager.spawn(Arc::clone(&manager).follow_log_starts());
+        manager.spawn(Arc::clone(&manager).follow_disabled_tiering());
         manager
     }
 

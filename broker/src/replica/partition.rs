@@ -347,6 +347,19 @@ impl Partition {
         Ok(self.log.continue_after(restart.history, restart.producers).await?)
     }
 
+    /// Follows a leader whose log starts at `leader_start` and is all local, after tiering was disabled. Any later
+    /// records that this replica has offloaded count as damaged until they are repaired from the leader.
+    pub(super) async fn end_tiering(
+        &self,
+        from: Following,
+        leader_start: Offset,
+    ) -> Result<(), ReplicaError> {
+        let _in_flight = self.appends.read().await;
+        self.check_following(from)?;
+        self.log.set_start_offset(leader_start.min(self.log.local_start_offset())).await?;
+        Ok(self.log.lose_remote_records().await?)
+    }
+
     fn check_following(&self, from: Following) -> Result<(), ReplicaError> {
         if self.following() == Some(from) { Ok(()) } else { Err(ReplicaError::FencedEpoch) }
     }

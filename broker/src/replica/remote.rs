@@ -1,6 +1,7 @@
 //! Serves reads from a replica whose oldest records may exist only in remote storage.
 
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
@@ -42,6 +43,8 @@ pub(super) struct RemotePart {
     log: OnceLock<Arc<RemoteLog>>,
     /// Locked by the task that resets a follower's log to the leader's local log start offset.
     pub(super) restarting: Arc<tokio::sync::Mutex<()>>,
+    /// Whether the log was created for a partition that may have had records, and has not been complete since.
+    pub(super) is_replacement: AtomicBool,
 }
 
 /// Whole batches, and the aborted transactions among them.
@@ -78,7 +81,12 @@ impl RemoteStorage {
 
 impl RemotePart {
     pub(super) fn new(storage: Option<Arc<RemoteStorage>>) -> Self {
-        Self { storage, log: OnceLock::new(), restarting: Arc::default() }
+        Self {
+            storage,
+            log: OnceLock::new(),
+            restarting: Arc::default(),
+            is_replacement: AtomicBool::new(false),
+        }
     }
 }
 

@@ -154,7 +154,9 @@ impl Tiering {
         let acquire = permits.acquire();
         tokio::pin!(acquire);
         let _permit = loop {
-            remote.expire(policy.mode).await;
+            if situation.is_leader || policy.mode != Mode::Delete {
+                remote.expire(policy.mode).await;
+            }
             if let Ok(permit) = tokio::time::timeout(RETRY, &mut acquire).await {
                 break permit;
             }

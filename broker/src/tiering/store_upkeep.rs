@@ -28,16 +28,21 @@ impl Tiering {
         me: BrokerId,
         round: u128,
     ) -> Result<(), RemoteError> {
+        let mut result = Ok(());
         for topic_id in self.tier().topics().await? {
             if let Some(topic) = image.removals().deleted_topic(topic_id)
                 && image.topic_by_id(topic_id).is_none()
                 && deleter(image, topic_id, round) == Some(me)
             {
-                self.tier().delete_topic(topic_id).await?;
-                tracing::info!(%topic, %topic_id, "deleted the remote records of a deleted topic");
+                match self.tier().delete_topic(topic_id).await {
+                    Ok(()) => {
+                        tracing::info!(%topic, %topic_id, "deleted the remote records of a deleted topic")
+                    }
+                    Err(error) => result = result.and(Err(error)),
+                }
             }
         }
-        Ok(())
+        result
     }
 }
 

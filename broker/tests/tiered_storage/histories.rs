@@ -167,3 +167,101 @@ async fn a_returning_disk_with_later_epochs_does_not_replace_the_rebuilt_log() {
     assert!(cluster.strays(2).await[0].starts_with(old.disk.path().to_str().unwrap()));
     cluster.stop().await;
 }
+
+/// Takes a snapshot of a broker that has the records 0 to 11 of `t` on its disk, and 0 to 7 in the store too.
+async fn snapshot_with_copies(store: &Store) -> (Cluster, Snapshot) {
+    let mut cluster = store.start(1).await;
+    write(&cluster, "t", &[1], 3).await;
+    alter(&cluster, "t", &OFFLOAD[..1]).await.unwrap();
+    store.until_segments(2).await;
+    stop(&mut cluster, &[1]).await;
+    let snapshot = Snapshot::take(&cluster, 1);
+    start(&mut cluster, &[1]).await;
+    cluster.until_partition("it has a leader", "t", |it| it.leader_id.0 == 1).await;
+    (cluster, snapshot)
+}
+
+async fn start_as_after_a_crash(cluster: &mut Cluster) {
+    std::fs::remove_file(disk(cluster, 1).path().join(".kafka_cleanshutdown")).unwrap();
+    start(cluster, &[1]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_log_keeps_the_records_whose_copies_have_no_data() {
+    for (without_data, end) in [(2..3, 16), (2..4, 12)] {
+        let store = Store::new();
+        let (mut cluster, snapshot) = snapshot_with_copies(&store).await;
+        append(&cluster, "t", 12..17).await;
+        store.until_segments(4).await;
+        stop(&mut cluster, &[1]).await;
+        for manifest in &store.objects("/segments/")[without_data] {
+            std::fs::remove_dir_all(data_of(manifest)).unwrap();
+        }
+        snapshot.restore(&cluster);
+        start_as_after_a_crash(&mut cluster).await;
+        assert_eq!(cluster.produce_to_new_leader("t", "100", 100).await.unwrap(), end as i64);
+        assert_eq!(offset_at(&cluster, 1, "t", EARLIEST_LOCAL).await, Some(0));
+        assert_eq!(consume(&cluster, "t").await, Vec::from_iter((0..end).chain([100])));
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trim_that_a_restore_has_undone_stays_undone_after_a_rebuild() {
+    for uploaded_end in [8, 16] {
+        let store = Store::new();
+        let (mut cluster, snapshot) = snapshot_with_copies(&store).await;
+        delete_before(&cluster, "t", 8).await;
+        append(&cluster, "t", 12..uploaded_end + 1).await;
+        store.until_segments(uploaded_end / 4 - 2).await;
+        stop(&mut cluster, &[1]).await;
+        snapshot.restore(&cluster);
+        start_as_after_a_crash(&mut cluster).await;
+        append(&cluster, "t", 100..101).await;
+        assert_eq!(offset_at(&cluster, 1, "t", EARLIEST).await, Some(0));
+
+        let end = uploaded_end.max(12);
+        alter(&cluster, "t", &OFFLOAD).await.unwrap();
+        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, end as i64).await;
+        let cluster = lose_all_disks(cluster, &store, 1).await;
+        cluster.plimsoll(1, &["rebuild-topics"]).await.unwrap();
+        assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..end));
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_without_records_leads_after_a_crash_while_the_store_fails() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    write(&cluster, "t", &[1], 0).await;
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    stop(&mut cluster, &[1]).await;
+    std::fs::remove_dir_all(store.path()).unwrap();
+    // A crash saves no epoch that has no record.
+    let _ = std::fs::remove_file(disk(&cluster, 1).path().join("t-0/leader-epoch-checkpoint"));
+    start_as_after_a_crash(&mut cluster).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "0", 100).await.unwrap(), 0);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_disk_waits_for_the_store_across_a_restart_and_continues_after_expired_records() {
+    let store = Store::new();
+    let mut cluster = store.start(2).await;
+    write_offloaded(&cluster, "t", &[2], 3).await;
+    alter(&cluster, "t", &[("retention.bytes", "1")]).await.unwrap();
+    store.until_segments(0).await;
+    stop(&mut cluster, &[2]).await;
+    cluster.members.truncate(1);
+    store.inject(Effect::Errno(ErrorNumber(Errno::IO)), [Operation::Open]);
+    let cluster_id = cluster.id();
+    cluster.add_member(2, &cluster_id, store.settings()).await;
+    until("it has a new log", async || disk(&cluster, 2).path().join("t-0").exists()).await;
+    restart(&mut cluster, 2).await;
+    cluster.until_partition("it is offline", "t", |it| it.offline_replicas.len() == 1).await;
+
+    store.repair();
+    assert!(cluster.produce_to_new_leader("t", "8", 100).await.unwrap() >= 8);
+    cluster.stop().await;
+}

@@ -1,10 +1,11 @@
 //! The deletion of remote records.
 
 use kafka_protocol::ResponseError;
-use quotafs::fault::{Effect, Operation};
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 
 use super::tiered::*;
-use crate::cluster::{fetch, until};
+use crate::cluster::{Cluster, fetch, until};
 use crate::disk_pressure::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,4 +101,56 @@ async fn copying_can_stop_and_disabling_deletes_only_on_request() {
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(8..20));
     until_problem(&cluster, None).await;
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_disabling_a_follower_fetches_the_records_that_only_it_had_offloaded() {
+    let store = Store::new();
+    let cluster = Cluster::start_with(2, |id| {
+        let local_bytes = if id == 2 { "1" } else { "-2" };
+        [store.settings(), vec![("log.local.retention.bytes", local_bytes.to_owned())]].concat()
+    });
+    let cluster = cluster.await;
+    write(&cluster, "t", &[1, 2], 4).await;
+    delete_before(&cluster, "t", 2).await;
+    alter(&cluster, "t", &OFFLOAD[..1]).await.unwrap();
+    until_local_segments(&cluster, 2, "t", 1).await;
+    let disable = [("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")];
+    alter(&cluster, "t", &disable).await.unwrap();
+    store.until_segments(0).await;
+
+    let has_all = async || {
+        let fetched = fetch(&cluster.client(2).await, "t", 2).await;
+        fetched.error_code == 0 && fetched.records.is_some_and(|records| !records.is_empty())
+    };
+    until("the follower has the first record", has_all).await;
+    cluster.reassign("t", &[2]).await;
+    cluster.until_partition("the follower leads", "t", |it| it.leader_id.0 == 2).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(2..16));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn objects_that_cannot_be_deleted_stop_no_upload_and_no_other_deletion() {
+    for is_only_one in [true, false] {
+        let store = Store::new();
+        let cluster = store.start(1).await;
+        write_offloaded(&cluster, "t", &[1], 3).await;
+        store.until_segments(2).await;
+        let manifests = store.objects("/segments/");
+        let upload = data_of(&manifests[0]).file_name().unwrap().display().to_string();
+        let locked = if is_only_one { format!("**/{upload}/*") } else { "**".to_owned() };
+        let rule = Rule::new("fault", Effect::Errno(ErrorNumber(Errno::ACCESS))).on([Operation::Unlink]);
+        store.0.faults().replace(vec![rule.at(&locked)]).unwrap();
+        delete_before(&cluster, "t", 8).await;
+        until_problem(&cluster, Some("Permission denied")).await;
+
+        append(&cluster, "t", 12..24).await;
+        until_offset(&cluster, 1, "t", EARLIEST_LOCAL, 20).await;
+        until("only the locked segments stay", async || manifests[1].exists() != is_only_one).await;
+        store.repair();
+        store.until_segments(3).await;
+        until_problem(&cluster, None).await;
+        cluster.stop().await;
+    }
 }

@@ -7,6 +7,8 @@
     reason = "a test fails by panicking"
 )]
 
+#[cfg(feature = "cloud")]
+mod gateway;
 #[allow(dead_code, reason = "the tests of `storage` use the rest")]
 #[path = "../../storage/tests/replicas/machine.rs"]
 mod machine;
@@ -14,3 +16,4 @@ mod remote_log;
 #[allow(dead_code, reason = "the tests of `storage` use the rest")]
 #[path = "../../storage/tests/replicas/replica.rs"]
 mod replica;
+mod restores;

@@ -15,7 +15,7 @@ use wire::ids::{BrokerId, Offset};
 use crate::machine::Machine;
 use crate::replica::*;
 
-const OFFLOADING: Policy = Policy {
+pub(crate) const OFFLOADING: Policy = Policy {
     mode: Mode::Copy,
     local_retention_ms: None,
     local_retention_bytes: Some(0),
@@ -23,13 +23,13 @@ const OFFLOADING: Policy = Policy {
     copy_lag_bytes: None,
 };
 
-fn connect(home: &TempDir) -> Arc<Tier> {
+pub(crate) fn connect(home: &TempDir) -> Arc<Tier> {
     let url = home.path().to_str().unwrap().to_owned();
     let config = StoreConfig { url, timeout: Duration::from_secs(3600), ..StoreConfig::default() };
     Tier::open(&config, "cluster", 8).unwrap()
 }
 
-fn open_store() -> (TempDir, Arc<Tier>) {
+pub(crate) fn open_store() -> (TempDir, Arc<Tier>) {
     let home = TempDir::new().unwrap();
     let tier = connect(&home);
     (home, tier)
@@ -55,7 +55,7 @@ async fn offloaded(machine: &Arc<Machine>, tier: &Arc<Tier>) -> Replica {
 }
 
 /// A file or a directory below `directory` whose name begins with `name`.
-fn find(directory: &Path, name: &str) -> Option<PathBuf> {
+pub(crate) fn find(directory: &Path, name: &str) -> Option<PathBuf> {
     let mut entries = fs::read_dir(directory).ok()?.map(|entry| entry.unwrap().path());
     entries.find_map(|path| {
         if path.file_name()?.to_str()?.starts_with(name) { Some(path) } else { find(&path, name) }
@@ -195,4 +195,28 @@ async fn a_damaged_marker_is_repaired_before_it_is_offloaded() {
         .await
         .unwrap();
     assert_eq!(replica.log.last_stable_offset(), Offset(7));
+}
+
+#[tokio::test]
+async fn remote_records_that_are_given_up_are_damage_until_they_are_repaired() {
+    for is_restarted in [false, true] {
+        let (machine, _entered) = Machine::enter();
+        let (_home, tier) = open_store();
+        let mut replica = Replica::new(&machine, config(SMALL, false));
+        replica.send(2, 0, &[0]);
+        replica.end(2, false);
+        replica.put(&[1, 2, 3, 4, 5]);
+        let leader = replica.copy();
+        assert!(maintain(&tier.log(replica.log.clone()), || {}).await);
+        let offloaded = Vec::from_iter(0..replica.log.local_start_offset().0);
+
+        replica.log.lose_remote_records().await.unwrap();
+        if is_restarted {
+            replica.crash(|_| {});
+            replica.log.set_high_watermark(replica.log.end_offset());
+        }
+        assert_eq!((replica.log.local_start_offset(), replica.damaged()), (Offset(0), offloaded));
+        replica.repair_from(&leader);
+        assert_eq!(replica.visible(7), [2, 3, 4, 5, 6]);
+    }
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use metadata::image::ConfigResource;
@@ -255,6 +256,7 @@ impl ReplicaManager {
         if is_name_reused && let Err(error) = log.set_topic_id(id.topic_id).await {
             tracing::warn!(partition = %name, %error, "cannot write partition.metadata");
         }
+        let is_replacement = self.note_replacement(&log, is_new, wanted).await;
         self.note_lost_directory(&log, wanted).await;
         let mut partitions = self.partitions.write();
         let of_topic = partitions.entry(name.topic.clone()).or_default();
@@ -268,6 +270,7 @@ impl ReplicaManager {
             traffic,
             self.remote.clone(),
         );
+        partition.remote.is_replacement.store(is_replacement, Ordering::Relaxed);
         of_topic.insert(name.partition, Arc::clone(&partition));
         Some(partition)
     }

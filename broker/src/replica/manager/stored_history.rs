@@ -2,11 +2,12 @@
 //! some of them. Its offsets would otherwise be used again.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use metadata::{MetadataImage, PartitionImage};
 use storage::{History, PartitionLog, ProducerSnapshot};
-use tiered::{RemoteError, StoredPartition};
-use wire::ids::{DirectoryId, Offset, TopicIdPartition};
+use tiered::{RemoteError, StoredPartition, Tier};
+use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition, TopicName};
 
 use super::ReplicaManager;
 use super::damage::STORE_TIMEOUT;
@@ -16,6 +17,33 @@ use crate::config::is_tiered;
 use crate::replica::partition::Partition;
 
 impl ReplicaManager {
+    /// Returns whether a tiered `log` without records was created for a partition that may have had some. A new log is
+    /// marked on disk, because nothing else tells it from one that was never written to.
+    pub(super) async fn note_replacement(
+        &self,
+        log: &PartitionLog,
+        is_new: bool,
+        wanted: &PartitionImage,
+    ) -> bool {
+        let me = self.node_id();
+        let image = Arc::clone(&self.metadata.borrow().image);
+        if self.tier_of(&image, &log.topic_partition().topic).is_none() || log.end_offset() > Offset(0) {
+            return false;
+        }
+        // The directory is reported after the mark is made, so this also covers a crash before that.
+        let was_elsewhere = is_elsewhere(log, wanted.directory_of(me));
+        if is_complete(wanted, me) && !was_elsewhere {
+            return false;
+        }
+        if !is_new && !was_elsewhere {
+            return !matches!(log.is_replacement().await, Ok(false));
+        }
+        if let Err(error) = log.set_replacement(true).await {
+            tracing::warn!(partition = %log.topic_partition(), %error, "cannot mark the log as a replacement");
+        }
+        true
+    }
+
     /// Returns whether the replica may take its role.
     pub(super) async fn continue_from_store(
         &self,
@@ -23,45 +51,87 @@ impl ReplicaManager {
         wanted: &PartitionImage,
         image: &MetadataImage,
     ) -> bool {
-        let log = partition.log();
-        let assigned = wanted.directory_of(self.node_id());
+        let me = self.node_id();
+        let assigned = wanted.directory_of(me);
         // A leader from the ISR or the ELR has every committed record.
         let is_last_resort = match wanted.leader {
-            Some(leader) => {
-                leader == self.node_id() && wanted.recovering && partition.leading(|_| ()).is_none()
-            }
-            None => assigned == Some(DirectoryId::LOST) && is_replacement(log),
+            Some(leader) => leader == me && wanted.recovering && partition.leading(|_| ()).is_none(),
+            None => assigned == Some(DirectoryId::LOST) && is_replacement(partition),
         };
-        if !is_last_resort {
-            return true;
-        }
-        if is_replacement(log) {
-            let continued = async {
-                let stored = self.stored(partition.id(), image, log.start_offset()).await?;
-                continue_after(partition, stored).await
-            };
-            let Err(error) = continued.await else { return true };
+        let continued = if !is_last_resort {
+            Ok(())
+        } else if is_replacement(partition) {
+            self.continue_replacement(partition, image).await
+        } else {
+            self.continue_stale(partition, image).await
+        };
+        if let Err(error) = continued {
             self.retry_offline(partition.id(), assigned, &error).await;
             return false;
         }
 
-        if allows_loss(image, partition.name()) {
-            return true;
+        if (wanted.leader == Some(me) || is_complete(wanted, me))
+            && !is_elsewhere(partition.log(), assigned)
+            && partition.remote.is_replacement.swap(false, Ordering::Relaxed)
+            && let Err(error) = partition.log().set_replacement(false).await
+        {
+            tracing::warn!(partition = %partition.name(), %error, "cannot remove the mark of a replacement");
         }
-        // This is every start of a partition's only replica after a crash, so a failing store must not stop it.
-        let stored =
-            tokio::time::timeout(STORE_TIMEOUT, self.stored(partition.id(), image, log.end_offset()));
-        let Ok(Ok(stored)) = stored.await else {
-            tracing::warn!(partition = %partition.name(), "leading without knowing whether remote storage has later records");
-            return true;
-        };
-        let stored = stored.filter(|stored| extends(stored, &log.history()));
-        let Err(error) = continue_after(partition, stored).await else { return true };
-        self.retry_offline(partition.id(), assigned, &error).await;
-        false
+        true
     }
 
-    /// The partition's remote log, if it is tiered and the store has records at `from` or later.
+    /// Fails while the store does, because only the store knows which offsets are used.
+    async fn continue_replacement(
+        &self,
+        partition: &Arc<Partition>,
+        image: &MetadataImage,
+    ) -> anyhow::Result<()> {
+        let log = partition.log();
+        let stored = self.stored(partition.id(), image, log.start_offset()).await?;
+        let Some(StoredPartition { mut history, .. }) = stored else { return Ok(()) };
+        partition.stop_following().await;
+        history.start = history.start.max(log.start_offset());
+        // The producers' later batches are lost, so their sequences and open transactions do not apply.
+        continue_after(partition, history, ProducerSnapshot::empty()).await
+    }
+
+    /// This is every start of a partition's only replica after a crash, so a failing store must not stop it.
+    async fn continue_stale(&self, partition: &Arc<Partition>, image: &MetadataImage) -> anyhow::Result<()> {
+        let name = partition.name();
+        let Some(tier) = self.tier_of(image, &name.topic) else { return Ok(()) };
+        if allows_loss(image, name) {
+            return Ok(());
+        }
+        let own_end = partition.log().end_offset();
+        let caught_up = async {
+            let reaches = tier.reaches(partition.id().topic_id, name.partition, own_end);
+            if !tokio::time::timeout(STORE_TIMEOUT, reaches).await?? {
+                return Ok(None);
+            }
+            let Some(remote) = partition.remote_log() else { return Ok(None) };
+            partition.stop_following().await;
+            anyhow::Ok(remote.catch_up().await?)
+        };
+        match caught_up.await {
+            Ok(Some(restart)) => return continue_after(partition, restart.history, restart.producers).await,
+            Ok(None) => {}
+            Err(error) => {
+                tracing::warn!(partition = %name, %error, "leading without any later records that remote storage has");
+            }
+        }
+        let end = partition.log().end_offset();
+        if end > own_end {
+            tracing::warn!(partition = %name, start = %own_end, %end, "appended remote records that no replica has");
+        }
+        Ok(())
+    }
+
+    /// The store, if the topic is tiered.
+    fn tier_of(&self, image: &MetadataImage, topic: &TopicName) -> Option<&Tier> {
+        if is_tiered(image, topic) { self.tier() } else { None }
+    }
+
+    /// The partition's remote log, if it is tiered and the store has or had records at `from` or later.
     pub(super) async fn stored(
         &self,
         id: &TopicIdPartition,
@@ -69,9 +139,7 @@ impl ReplicaManager {
         from: Offset,
     ) -> Result<Option<StoredPartition>, RemoteError> {
         let (topic_id, index) = (id.topic_id, id.topic_partition.partition);
-        let Some(tier) = self.tier().filter(|_| is_tiered(image, &id.topic_partition.topic)) else {
-            return Ok(None);
-        };
+        let Some(tier) = self.tier_of(image, &id.topic_partition.topic) else { return Ok(None) };
         if !tier.reaches(topic_id, index, from).await? {
             return Ok(None);
         }
@@ -94,33 +162,36 @@ impl ReplicaManager {
     }
 }
 
-/// Whether the log may stand for a lost one: it has no record, and has never led. The checkpoint files may have told it
-/// which offsets it lacks.
-fn is_replacement(log: &PartitionLog) -> bool {
-    log.latest_epoch().is_none()
-        && log.size_bytes() == 0
-        && (log.end_offset() == Offset(0) || log.has_holes())
+/// Whether the replica is known to have every committed record, as those of a new partition do.
+fn is_complete(partition: &PartitionImage, replica: BrokerId) -> bool {
+    partition.leader.is_some() && !partition.recovering && partition.isr.contains(&replica)
 }
 
-/// Whether the remote log is this one with more records. Any other may be a history that the partition has left.
-fn extends(stored: &StoredPartition, own: &History) -> bool {
-    let has_every_record = match stored.offsets.as_slice() {
-        [_] => true,
-        ranges => ranges.last().is_some_and(|last| last.start <= own.local_start),
-    };
-    let agrees = own.epochs.is_empty() || stored.history.ends_with(own.end, own.epoch_at(own.end.plus(-1)));
-    has_every_record && agrees
+/// Whether what the metadata says about the replica is about a log in another directory.
+fn is_elsewhere(log: &PartitionLog, assigned: Option<DirectoryId>) -> bool {
+    match assigned {
+        None | Some(DirectoryId::UNASSIGNED | DirectoryId::LOST) => false,
+        Some(assigned) => !log.directory().is_named_by(assigned),
+    }
 }
 
-async fn continue_after(partition: &Arc<Partition>, stored: Option<StoredPartition>) -> anyhow::Result<()> {
-    let Some(StoredPartition { mut history, .. }) = stored else { return Ok(()) };
-    partition.stop_following().await;
+/// Whether the log stands for a lost one, and has no record yet. The checkpoint files may have told it which offsets it
+/// lacks.
+fn is_replacement(partition: &Partition) -> bool {
+    let log = partition.log();
+    let is_marked = partition.remote.is_replacement.load(Ordering::Relaxed) && log.end_offset() == Offset(0);
+    log.latest_epoch().is_none() && log.size_bytes() == 0 && (is_marked || log.has_holes())
+}
+
+async fn continue_after(
+    partition: &Partition,
+    history: History,
+    producers: ProducerSnapshot,
+) -> anyhow::Result<()> {
     let log = partition.log();
     let known_end = log.end_offset();
-    history.start = history.start.max(log.start_offset());
     let (start, end) = (history.start, history.end);
-    // The producers' later batches are lost, so their sequences and open transactions do not apply.
-    log.continue_after(history, ProducerSnapshot::empty()).await?;
+    log.continue_after(history, producers).await?;
     log.lose_until(known_end).await?;
     tracing::warn!(partition = %partition.name(), %start, %end, "continuing after remote records that no replica has");
     Ok(())

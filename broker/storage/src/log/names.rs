@@ -30,6 +30,8 @@ pub(crate) const ROLLED: &str = "plimsoll.rolled.";
 /// The prefix of the name of an empty marker file, which exists while older records are only in remote storage. The
 /// rest of the name is the local log start offset.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";
+/// An empty file that marks a new tiered log as the replacement of one that may have had records.
+pub(super) const REPLACEMENT: &str = "plimsoll.replacement";
 /// A file that does not belong to this log is renamed with a suffix that starts with this string, so that it is
 /// ignored.
 pub(super) const ASIDE: &str = ".aside";

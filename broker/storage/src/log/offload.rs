@@ -10,9 +10,11 @@ use std::path::Path;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::epochs::Epochs;
-use super::names::{Kind, parse_local_start};
+use super::io::DiskFile;
+use super::names::{Kind, REPLACEMENT, parse_local_start};
 use super::read::LogReader;
 use super::read::history::History;
+use super::state::damage::Damage;
 use super::state::producers::Producers;
 use super::state::replay::State;
 use super::write::start_offset::write_local_start;
@@ -37,6 +39,45 @@ impl Log {
     pub(crate) fn forget_remote_records(&mut self) -> Result<(), FileError> {
         let local_start = self.shared.read().start_offset;
         self.save_start_offset(local_start).map(drop)
+    }
+
+    /// Makes the records that are only in remote storage a damaged range of the local log.
+    pub(crate) fn lose_remote_records(&mut self, now_ms: i64) -> Result<(), FileError> {
+        self.check_writable()?;
+        let History { start, local_start, .. } = self.reader().history();
+        if start >= local_start {
+            return Ok(());
+        }
+        self.flush()?;
+        self.save_epochs()?;
+        let first = self.shared.read().segments().next().map_or(local_start, |segment| segment.base_offset);
+        let mut lose = || -> Result<(), FileError> {
+            // Recovery ignores these two files while the local start offset is saved, so a crash changes nothing.
+            if start < first {
+                DiskFile::create(Kind::Log.path(&self.dir, start))?;
+                let mut damage = self.shared.read().current_damage();
+                let reason = "tiering was disabled after they were offloaded".to_owned();
+                damage.add(Damage { reason, ..Damage::missing(&self.dir, start..first) });
+                damage.save(&self.dir)?;
+            }
+            write_local_start(&self.dir, None)?;
+            Ok(self.load_again(now_ms)?)
+        };
+        let lost = lose();
+        lost.inspect_err(|error| self.poison_after(error))
+    }
+
+    pub(crate) fn is_replacement(&self) -> Result<bool, FileError> {
+        Ok(io::list(&self.dir)?.iter().any(|name| name == REPLACEMENT))
+    }
+
+    pub(crate) fn set_replacement(&self, is_replacement: bool) -> Result<(), FileError> {
+        let path = self.dir.join(REPLACEMENT);
+        if !is_replacement {
+            return io::remove(&path);
+        }
+        DiskFile::create(path)?;
+        io::sync_dir(&self.dir)
     }
 
     /// Drops the local records before `offset`, which are in remote storage. Does nothing unless the record just

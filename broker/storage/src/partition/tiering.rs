@@ -160,6 +160,33 @@ impl PartitionLog {
         Ok(())
     }
 
+    /// Lists the records that are only in remote storage as [damaged](Self::damage), so that a repair fetches them
+    /// from another replica.
+    ///
+    /// # Errors
+    /// When its directory is not online.
+    pub async fn lose_remote_records(&self) -> Result<(), PartitionError> {
+        self.write(Access::Append, |log: &mut Log| log.lose_remote_records(now_ms())).await?;
+        self.at().directory.outdate_checkpoints();
+        Ok(())
+    }
+
+    /// Whether the log is [marked](Self::set_replacement) as a replacement.
+    ///
+    /// # Errors
+    /// When its directory is offline.
+    pub async fn is_replacement(&self) -> Result<bool, PartitionError> {
+        self.write(Access::Administer, |log: &mut Log| log.is_replacement()).await
+    }
+
+    /// Sets or removes the durable mark that this new log replaces one that may have had records.
+    ///
+    /// # Errors
+    /// When its directory is offline, or has no free inode.
+    pub async fn set_replacement(&self, is_replacement: bool) -> Result<(), PartitionError> {
+        self.write(Access::Administer, move |log: &mut Log| log.set_replacement(is_replacement)).await
+    }
+
     /// Returns the local log start offset of a tiered log if the producer snapshot at that offset may be missing. The
     /// snapshot can then be fetched from remote storage and passed to [`restore_snapshot`](Self::restore_snapshot).
     #[must_use]

@@ -6,7 +6,8 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::future::join_all;
+use rand::seq::SliceRandom as _;
 use wire::ids::Offset;
 
 use super::RemoteLog;
@@ -25,6 +26,30 @@ const SECOND_CLEANUP_DELAY: Duration = Duration::from_secs(10);
 /// An upload counts as abandoned once its objects have not grown for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(10);
 const DELETIONS_AT_ONCE: usize = 8;
+/// The rest of a list of deletions is left to the next round after this many have failed.
+const FAILURES_MAX: usize = 2 * DELETIONS_AT_ONCE;
+
+/// Deletes `items`, and returns the first error. After a failure the rest is tried in random order, so that objects
+/// that can never be deleted keep no others in the store.
+async fn delete_each<T: Copy, F: Future<Output = Result<(), RemoteError>>>(
+    mut items: Vec<T>,
+    delete: impl Fn(T) -> F,
+) -> Result<(), RemoteError> {
+    let mut errors = Vec::new();
+    items.reverse();
+    while !items.is_empty() && errors.len() < FAILURES_MAX {
+        let mut deletions = Vec::new();
+        for item in items.split_off(items.len().saturating_sub(DELETIONS_AT_ONCE)).into_iter().rev() {
+            deletions.push(delete(item));
+        }
+        let results = join_all(deletions).await;
+        if errors.is_empty() && results.iter().any(Result::is_err) {
+            items.shuffle(&mut rand::rng());
+        }
+        errors.extend(results.into_iter().filter_map(Result::err));
+    }
+    errors.into_iter().next().map_or(Ok(()), Err)
+}
 
 impl RemoteLog {
     /// Deletes the segments before the log's start.
@@ -41,22 +66,29 @@ impl RemoteLog {
             // That write fails if the store is full, so delete the segments regardless, and retry a failed write once
             // they have freed space.
             let recorded = self.record_start(start).await;
-            self.delete_segments(expired, situation).await?;
-            return if recorded.is_ok() { recorded } else { self.record_start(start).await };
+            let deleted = self.delete_segments(expired, situation).await;
+            return deleted.and(if recorded.is_ok() { recorded } else { self.record_start(start).await });
         }
         let is_outdated = {
             let catalog = self.catalog.read();
             // A rebuild would bring back the deleted part of a segment.
-            let is_trimmed =
-                catalog.recorded_start < Some(start) && catalog.holding(start.plus(-1)).next().is_some();
-            // The start is from the history that a restore left behind, and a rebuild would skip the new records.
-            is_trimmed || catalog.recorded_start > Some(self.log.end_offset())
+            catalog.recorded_start < Some(start) && catalog.holding(start.plus(-1)).next().is_some()
         };
         // The next round retries a failed write.
         if is_outdated && let Err(error) = self.record_start(start).await {
             tracing::debug!(partition = %self.log.topic_partition(), %error, "cannot store the log start offset");
         }
         self.delete_segments(expired, situation).await
+    }
+
+    /// Lowers the stored start offset to the leader's. It is higher after a restore or an unclean election has undone
+    /// a deletion, and a rebuild would then skip the records that are uploaded below it.
+    pub(super) async fn undo_recorded_start(&self, situation: &Situation) -> Result<(), RemoteError> {
+        let start = self.log.start_offset();
+        if situation.is_leader && self.catalog.read().recorded_start > Some(start) {
+            self.record_start(start).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn record_start(&self, start: Offset) -> Result<(), RemoteError> {
@@ -73,8 +105,7 @@ impl RemoteLog {
     ) -> Result<(), RemoteError> {
         debug_assert!(situation.is_leader, "only the leader deletes remote segments");
         segments.retain(|segment| segment.id.epoch <= situation.leader_epoch);
-        let deletions = futures::stream::iter(segments).map(|segment| self.delete_segment(segment));
-        deletions.buffered(DELETIONS_AT_ONCE).try_collect().await
+        delete_each(segments, |segment| self.delete_segment(segment)).await
     }
 
     /// Deletes a remote segment. The manifest is deleted last, so that an interrupted deletion is found and
@@ -87,9 +118,13 @@ impl RemoteLog {
     }
 
     /// Deletes an upload that has no manifest.
-    pub(super) async fn discard(&self, intent: &Intent) -> Result<(), RemoteError> {
+    pub(super) async fn discard(&self, intent: Intent) -> Result<(), RemoteError> {
         self.tier.store.delete_all(&self.paths.data(intent.id)).await?;
-        self.tier.store.delete(&self.paths.intent(intent)).await
+        self.delete_intent(intent).await
+    }
+
+    pub(super) async fn delete_intent(&self, intent: Intent) -> Result<(), RemoteError> {
+        self.tier.store.delete(&self.paths.intent(&intent)).await
     }
 
     async fn intents(&self, situation: &Situation) -> Result<Vec<Intent>, RemoteError> {
@@ -139,7 +174,7 @@ impl RemoteLog {
 
     /// Deletes an abandoned upload. If the uploader was merely slow and has written the manifest meanwhile,
     /// deletes the manifest too.
-    async fn discard_abandoned(&self, intent: &Intent) -> Result<(), RemoteError> {
+    async fn discard_abandoned(&self, intent: Intent) -> Result<(), RemoteError> {
         self.discard(intent).await?;
         self.list_from(intent.base).await?;
         let finished = self.catalog.read().ending_from(intent.base).find(|it| it.id == intent.id).copied();
@@ -162,8 +197,17 @@ impl RemoteLog {
         }
         let staged = self.staged_uploads(situation).await?;
         let intents = self.intents(situation).await?;
+        let is_finished = |intent: &Intent| {
+            let catalog = self.catalog.read();
+            catalog
+                .ending_from(intent.base)
+                .take_while(|it| it.end <= intent.end)
+                .any(|it| it.id == intent.id)
+        };
         let uploads = intents.iter().chain(staged.iter().map(|(intent, _)| intent));
-        let idle = self.find_idle(uploads.clone().map(|intent| intent.id).collect(), progress).await?;
+        let unfinished = intents.iter().filter(|intent| !is_finished(intent)).map(|intent| intent.id);
+        let unfinished = unfinished.chain(staged.iter().map(|(intent, _)| intent.id)).collect();
+        let idle = self.find_idle(unfinished, progress).await?;
         if let Some(first) = uploads.map(|intent| intent.base).min() {
             self.list_from(first).await?;
         }
@@ -177,29 +221,36 @@ impl RemoteLog {
 
         // Delete the temporary files of unfinished writes before the uploads' data. Otherwise a slow uploader could
         // still rename its temporary manifest into place, and so publish a segment whose data is gone.
+        let mut deleted = Ok(());
+        let mut still_staged = HashSet::new();
         for (intent, file) in staged {
-            if is_abandoned(&intent) {
-                self.tier.store.delete_staged(file).await?;
-            } else {
+            if !is_abandoned(&intent) {
                 is_clean = false;
+            } else if let Err(error) = self.tier.store.delete_staged(file).await {
+                still_staged.insert(intent.id);
+                deleted = deleted.and(Err(error));
             }
         }
+        let mut finished = Vec::new();
+        let mut abandoned = Vec::new();
         for intent in intents {
-            let is_finished = self.catalog.read().ending_from(intent.base).any(|it| it.id == intent.id);
-            if is_finished {
-                self.tier.store.delete(&self.paths.intent(&intent)).await?;
-            } else if is_abandoned(&intent) {
-                self.discard_abandoned(&intent).await?;
+            if is_finished(&intent) {
+                finished.push(intent);
+            } else if is_abandoned(&intent) && !still_staged.contains(&intent.id) {
+                abandoned.push(intent);
             } else {
                 is_clean = false;
             }
         }
+        deleted = deleted.and(delete_each(finished, |intent| self.delete_intent(intent)).await);
+        deleted = deleted.and(delete_each(abandoned, |intent| self.discard_abandoned(intent)).await);
         // Delete the temporary files left by interrupted writes of the `start` object, which holds the log start
         // offset. Skip this while the object does not exist: any replica that uploads then tries to create it, so a
         // temporary file may belong to a follower's write in progress.
         if self.catalog.read().recorded_start.is_some() {
-            self.tier.store.delete_staged_of(&self.paths.start()).await?;
+            deleted = deleted.and(self.tier.store.delete_staged_of(&self.paths.start()).await);
         }
+        deleted?;
 
         if is_clean {
             let is_first =
@@ -216,7 +267,9 @@ impl RemoteLog {
         situation: &Situation,
         progress: &mut Progress,
     ) -> Result<(), RemoteError> {
-        self.expire(Mode::Delete).await;
+        if situation.is_leader {
+            self.expire(Mode::Delete).await;
+        }
         if self.log.start_offset() < self.log.local_start_offset() {
             return Ok(());
         }
@@ -228,18 +281,45 @@ impl RemoteLog {
                 // lost.
                 self.record_start(self.log.start_offset()).await?;
             }
-            self.delete_segments(listed, situation).await?;
+            let deleted = self.delete_segments(listed, situation).await;
             for (_, file) in self.staged_uploads(situation).await? {
                 self.tier.store.delete_staged(file).await?;
             }
-            for intent in self.intents(situation).await? {
-                self.discard(&intent).await?;
-            }
+            let intents = self.intents(situation).await?;
+            deleted.and(delete_each(intents, |intent| self.discard(intent)).await)?;
             self.tier.store.delete_staged_of(&self.paths.start()).await?;
             progress.is_emptied = true;
         }
         self.is_listed.store(false, Ordering::Release);
         *self.catalog.write() = Catalog::default();
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn undeletable_items_keep_no_others_and_cost_a_round_few_requests() {
+        for locked in [0, 1, DELETIONS_AT_ONCE, 100] {
+            let left = Mutex::new(Vec::from_iter(0..200));
+            while left.lock().len() > locked {
+                let failures = Mutex::new(0);
+                let delete = |item: usize| {
+                    if item < locked {
+                        *failures.lock() += 1;
+                        return std::future::ready(Err(RemoteError::Truncated));
+                    }
+                    left.lock().retain(|other| *other != item);
+                    std::future::ready(Ok(()))
+                };
+                let items = left.lock().clone();
+                assert_eq!(delete_each(items, delete).await.is_ok(), locked == 0);
+                assert!(*failures.lock() < FAILURES_MAX + DELETIONS_AT_ONCE);
+            }
+        }
     }
 }

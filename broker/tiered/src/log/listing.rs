@@ -10,7 +10,6 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::RemoteLog;
 use crate::RemoteError;
 use crate::layout::Segment;
-use crate::manifest::{self, Start};
 
 impl RemoteLog {
     /// Lists the partition's segments, unless that was done once already.
@@ -30,7 +29,7 @@ impl RemoteLog {
         let mut vanished: BTreeSet<Segment> = self.catalog.read().ending_from(Offset(0)).copied().collect();
         let listed =
             self.tier.store.list(&self.paths.manifests(), None, |name, _| Segment::parse(name)).await?;
-        let recorded_start = self.read_start().await?;
+        let recorded_start = self.tier.read_start(&self.paths).await?;
         let history = self.log.history();
         if listed.is_empty() && recorded_start.is_none() && history.start < history.local_start {
             self.is_listed.store(false, Ordering::Release);
@@ -64,15 +63,6 @@ impl RemoteLog {
         let listed = self.tier.store.list(&directory, Some(&after), |name, _| Segment::parse(name)).await?;
         listed.into_iter().for_each(|segment| self.catalog.write().insert(segment));
         self.resolve_doubtful().await
-    }
-
-    /// Reads the log start offset from the store's `start` object; `None` if the object is missing or corrupt.
-    async fn read_start(&self) -> Result<Option<Offset>, RemoteError> {
-        match self.tier.store.get(&self.paths.start(), None).await {
-            Ok(content) => Ok(manifest::decode::<Start>(&content).ok().map(|it| Offset(it.log_start_offset))),
-            Err(RemoteError::Missing(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
     }
 
     /// Reads the leader epochs of the remote segments that may partly diverge from the local log.

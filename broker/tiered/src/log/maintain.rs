@@ -38,6 +38,8 @@ pub(super) struct Progress {
     /// The unfinished uploads seen by the last cleanup, each with its size and when that size was first seen.
     pub(super) unfinished: HashMap<UploadId, (u64, Instant)>,
     refusal: Option<Refusal>,
+    /// Keeps the store reported as failing while it refuses a deletion, although other deletions succeed.
+    undeleted: Option<Arc<str>>,
 }
 
 /// The backoff state after the store rejected an upload partway, for example because it is full.
@@ -62,6 +64,9 @@ impl Progress {
 impl RemoteLog {
     /// Advances the log start offset past the remote records that have exceeded retention. This sends no request to
     /// the object store, so retention keeps working while the store is down.
+    ///
+    /// With [`Mode::Delete`] it gives up every record that is not local. Only the leader may do that, because a
+    /// follower may have offloaded records that the leader still has.
     pub async fn expire(&self, mode: Mode) {
         let local = self.local();
         let Some(config) = self.log.config().filter(|_| local.history.start < local.history.local_start)
@@ -87,7 +92,11 @@ impl RemoteLog {
     pub async fn maintain(&self, policy: &Policy, situation: &Situation, pace: Pace<'_>) -> bool {
         let mut progress = self.progress.lock().await;
         let result = match policy.mode {
-            Mode::Delete => self.disable(situation, &mut progress).await,
+            Mode::Delete => {
+                let deleted = self.disable(situation, &mut progress).await;
+                self.note_deletion(&deleted, &mut progress);
+                deleted
+            }
             _ => self.round(policy, situation, pace, &mut progress).await,
         };
         if result.is_ok() {
@@ -120,19 +129,34 @@ impl RemoteLog {
         }
         self.ensure_listed().await?;
         self.expire(policy.mode).await;
-        // Delete before uploading, because a full store rejects uploads.
-        self.delete_expired(situation).await?;
-        self.restore_producers(situation).await?;
+        // Delete before uploading, because a full store rejects uploads. From here on, a step that fails stops no
+        // other.
+        let mut deleted = self.delete_expired(situation).await;
+        if deleted.is_err() {
+            self.note_deletion(&deleted, progress);
+        }
+        let restored = self.restore_producers(situation).await;
         self.retry_refused_read().await;
         let copied = match policy.mode {
             Mode::Off => Ok(()),
             _ => self.copy_and_offload(policy, situation, pace, progress).await,
         };
-        if copied.is_err() && progress.refusal.is_none() {
-            return copied;
+        if copied.is_ok() {
+            progress.refusal = None;
         }
-        // Clean up even if the copy failed, because abandoned uploads may be filling the store.
-        copied.and(self.delete_abandoned(situation, progress).await)
+        // Clean up even if the store refused the copy, because abandoned uploads may be filling it.
+        if copied.is_ok() || progress.refusal.is_some() {
+            deleted = deleted.and(self.delete_abandoned(situation, progress).await);
+        }
+        self.note_deletion(&deleted, progress);
+        copied.and(restored).and(deleted)
+    }
+
+    fn note_deletion(&self, result: &Result<(), RemoteError>, progress: &mut Progress) {
+        progress.undeleted = match result {
+            Err(RemoteError::Unavailable(cause)) => Some(self.tier.store.health.refuse(cause)),
+            _ => None,
+        };
     }
 
     /// Restores the producer snapshot at the end of the offloaded records, if corruption or a full disk left the
@@ -153,6 +177,7 @@ impl RemoteLog {
         pace: Pace<'_>,
         progress: &mut Progress,
     ) -> Result<(), RemoteError> {
+        self.undo_recorded_start(situation).await?;
         let local = self.local();
         let expired_end = self.older_until(local.history.local_start, policy.local_retention_ms).await?;
         let unwanted_end = local.unwanted_end(policy, situation, expired_end);
@@ -176,7 +201,10 @@ impl RemoteLog {
             let uploaded = self.upload(intent, pace).await;
             self.note_upload(&uploaded, began, progress);
             uploaded?;
-            progress.next_cleanup = next_cleanup;
+            // If the marker stays, the cleanup tries again and reports the failure.
+            if self.delete_intent(intent).await.is_ok() {
+                progress.next_cleanup = next_cleanup;
+            }
             self.expire(policy.mode).await;
         }
     }

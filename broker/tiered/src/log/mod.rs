@@ -1,5 +1,6 @@
 //! The remote part of one replica's log.
 
+mod catch_up;
 mod cleanup;
 mod copies;
 mod listing;

@@ -136,7 +136,7 @@ impl RemoteLog {
             Err(error) => {
                 // The upload cannot complete, so delete its objects. If the deletion fails, the upload's marker
                 // object (`intent`) remains, and the leader's cleanup retries the deletion.
-                let _ = self.discard(&intent).await;
+                let _ = self.discard(intent).await;
                 return Err(error);
             }
         };
@@ -179,7 +179,7 @@ impl RemoteLog {
         }
         self.catalog.write().insert(segment);
         tracing::debug!(partition = %name, %segment, "copied a segment to remote storage");
-        store.delete(&self.paths.intent(&intent)).await
+        Ok(())
     }
 
     /// Uploads a segment's data objects and its producer snapshot. Returns the metadata collected for the manifest,

@@ -1,5 +1,6 @@
 //! Builds the client of S3, Google Cloud Storage or Azure Blob Storage.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -15,6 +16,9 @@ use super::{StoreConfig, StoreConfigError};
 const ENDPOINT_SUFFIXES: [&str; 4] = ["endpoint", "endpoint_url", "endpoint_url_s3", "base_url"];
 /// The variables that the S3 client reads instead, the first one first.
 const S3_ENDPOINT_VARIABLES: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+/// The ends of the client's names for the settings that it puts into a header or a host name. It panics on a request
+/// if one has a character that cannot be there.
+const SENT_SUFFIXES: [&str; 4] = ["access_key_id", "token", "region", "account_name"];
 
 impl StoreConfig {
     pub(super) fn cloud_client(
@@ -25,20 +29,22 @@ impl StoreConfig {
         // Allow only a few retries in the client, because callers retry the whole operation.
         let retry = RetryConfig { max_retries: 2, retry_timeout: self.timeout, ..RetryConfig::default() };
         macro_rules! cloud {
-            ($builder:ty, $kind:literal) => {{
+            ($builder:ty, $kind:literal, $prefix:literal) => {{
                 let builder = <$builder>::from_env().with_url(url.as_str()).with_retry(retry);
-                let options = self.options($kind)?.into_iter();
+                let options = self.options($kind, variables($prefix))?.into_iter();
                 let built =
                     options.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build();
                 Arc::new(built.map_err(|error| StoreConfigError::Client(error.to_string()))?)
             }};
         }
         Ok(match scheme {
-            ObjectStoreScheme::AmazonS3 => cloud!(AmazonS3Builder, "S3"),
+            ObjectStoreScheme::AmazonS3 => cloud!(AmazonS3Builder, "S3", "AWS_"),
             ObjectStoreScheme::GoogleCloudStorage => {
-                cloud!(GoogleCloudStorageBuilder, "Google Cloud Storage")
+                cloud!(GoogleCloudStorageBuilder, "Google Cloud Storage", "GOOGLE_")
             }
-            ObjectStoreScheme::MicrosoftAzure => cloud!(MicrosoftAzureBuilder, "Azure Blob Storage"),
+            ObjectStoreScheme::MicrosoftAzure => {
+                cloud!(MicrosoftAzureBuilder, "Azure Blob Storage", "AZURE_")
+            }
             _ => return Err(StoreConfigError::Url),
         })
     }
@@ -55,17 +61,19 @@ impl StoreConfig {
         if !configured.is_empty() || kind != "S3" {
             return configured;
         }
-        let variable = |name: &&str| Some(((*name).to_owned(), std::env::var(name).ok()?));
+        let variable = |name: &&str| Some(((*name).to_owned(), std::env::var(name).ok()?.trim().to_owned()));
         S3_ENDPOINT_VARIABLES.iter().find_map(variable).into_iter().collect()
     }
 
-    /// Parses the options into the client's config keys. Derived options, such as the timeout, are listed first so
-    /// that explicitly configured options override them.
-    pub(super) fn options<K: FromStr>(
+    /// Parses the environment's `variables` and the options into the client's config keys. Later entries override
+    /// earlier ones: derived options, such as the timeout, come after the variables, and configured options last.
+    pub(super) fn options<K: FromStr + AsRef<str>>(
         &self,
         kind: &'static str,
+        variables: Vec<(String, String)>,
     ) -> Result<Vec<(K, String)>, StoreConfigError> {
-        let mut implied = vec![("timeout", format!("{}ms", self.timeout.as_millis()))];
+        let timeout = format!("{}ms", self.timeout.as_millis());
+        let mut implied = vec![("timeout", timeout.clone())];
         let endpoints = self.endpoints(kind);
         if let Some((name, _)) = endpoints.iter().find(|(_, value)| !is_http_url(value)) {
             return Err(StoreConfigError::Endpoint { name: name.clone() });
@@ -80,18 +88,47 @@ impl StoreConfig {
             let endpoints = self.options.iter().filter(|(name, _)| is_endpoint(name));
             implied.extend(endpoints.map(|(_, value)| ("aws_endpoint_url_s3", value.trim().to_owned())));
         }
-        let given = self.options.iter().map(|(name, value)| (name.as_str(), value.trim().to_owned()));
-        let parse = |(name, value): (&str, String)| match normalize(name).parse() {
-            Ok(key) => Ok((key, value)),
-            Err(_) => Err(StoreConfigError::UnknownOption { kind, name: name.to_owned() }),
-        };
-        implied.into_iter().chain(given).map(parse).collect()
+        // Connecting includes the name lookup, which takes the client's default of 5 s if a name server is down.
+        let defaults = [("connect_timeout", timeout)];
+        let known = variables.iter().filter(|(name, _)| normalize(name).parse::<K>().is_ok());
+        let given = self.options.iter().map(|(name, value)| (name.as_str(), value.clone()));
+        let all = defaults.into_iter().chain(known.map(|(name, value)| (name.as_str(), value.clone())));
+
+        let mut options = Vec::new();
+        let mut sent = BTreeMap::new();
+        for (name, value) in all.chain(implied).chain(given) {
+            let Ok(key) = normalize(name).parse::<K>() else {
+                return Err(StoreConfigError::UnknownOption { kind, name: name.to_owned() });
+            };
+            let value = value.trim().to_owned();
+            let own_name: &str = key.as_ref();
+            if SENT_SUFFIXES.iter().any(|suffix| own_name.ends_with(suffix)) {
+                sent.insert(own_name.to_owned(), (name, is_printable(&value)));
+            }
+            options.push((key, value));
+        }
+        match sent.into_values().find(|(_, is_valid)| !is_valid) {
+            Some((name, _)) => Err(StoreConfigError::Unprintable { name: name.to_owned() }),
+            None => Ok(options),
+        }
     }
+}
+
+/// The environment variables whose names begin with `prefix`.
+fn variables(prefix: &str) -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .filter(|(name, _)| name.starts_with(prefix))
+        .collect()
+}
+
+fn is_printable(text: &str) -> bool {
+    text.chars().all(|letter| letter.is_ascii_graphic())
 }
 
 /// The client panics on a request to anything else.
 fn is_http_url(text: &str) -> bool {
-    let is_plain = text.contains("://") && text.chars().all(|letter| letter.is_ascii_graphic());
+    let is_plain = text.contains("://") && is_printable(text);
     is_plain && Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
 }
 

@@ -52,6 +52,12 @@ pub enum StoreConfigError {
         /// The name of the option or variable.
         name: String,
     },
+    /// An option or environment variable that is sent with each request has a character that cannot be sent.
+    #[error("only printable ASCII characters without spaces are allowed")]
+    Unprintable {
+        /// The name of the option or variable.
+        name: String,
+    },
     /// The client refused the options.
     #[error("{0}")]
     Client(String),
@@ -145,8 +151,37 @@ mod tests {
             let config =
                 StoreConfig { url: "s3://bucket".to_owned(), options, timeout: Duration::from_secs(1) };
             let expected = (AmazonS3ConfigKey::S3Endpoint, "http://127.0.0.1:9".to_owned());
-            assert!(config.options("S3").unwrap().contains(&expected), "{name}");
+            assert!(config.options("S3", Vec::new()).unwrap().contains(&expected), "{name}");
         }
+    }
+
+    #[test]
+    fn what_is_sent_with_a_request_is_trimmed_or_named() {
+        use object_store::aws::AmazonS3ConfigKey;
+        let parse = |options: &[(&str, &str)], variable: (&str, &str)| {
+            let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+            let config =
+                StoreConfig { options: options.iter().map(owned).collect(), ..StoreConfig::default() };
+            let parsed = config.options::<AmazonS3ConfigKey>("S3", vec![owned(&variable)]);
+            parsed.map(|parsed| parsed.iter().any(|(_, value)| value == "a"))
+        };
+        for name in ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION"] {
+            assert_eq!(parse(&[], (name, " a\r\n")), Ok(true), "{name}");
+            for value in ["a\nb", "a b", "\u{7f}", "\u{e4}"] {
+                let named = Err(StoreConfigError::Unprintable { name: name.to_owned() });
+                assert_eq!(parse(&[], (name, value)), named);
+                assert_eq!(parse(&[(name, value)], ("AWS_UNKNOWN", value)), named);
+                assert_eq!(parse(&[(name, "a")], (name, value)), Ok(true), "{name} is overridden");
+            }
+        }
+    }
+
+    #[test]
+    fn connecting_may_take_as_long_as_a_request() {
+        use object_store::aws::AmazonS3ConfigKey;
+        let config = StoreConfig { timeout: Duration::from_secs(30), ..StoreConfig::default() };
+        let key = AmazonS3ConfigKey::Client(object_store::ClientConfigKey::ConnectTimeout);
+        assert!(config.options("S3", Vec::new()).unwrap().contains(&(key, "30000ms".to_owned())));
     }
 
     #[test]

@@ -54,8 +54,8 @@ pub struct OperationCounts {
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     counts: Mutex<[OperationCounts; 4]>,
-    /// The errors of failed uploads that await a retry. They are tracked apart from `counts` because a full store
-    /// still accepts small objects, and such a successful write would clear the failure recorded there.
+    /// The errors of failed uploads and deletions that await a retry. They are tracked apart from `counts`, where the
+    /// next success would clear them: a full store accepts small objects, and a lock may protect a single object.
     refusals: Mutex<Vec<Weak<str>>>,
 }
 
@@ -97,7 +97,7 @@ impl Health {
         latest.or_else(|| self.refusal())
     }
 
-    /// Records a refused upload. The store is reported as failing until the returned value is dropped.
+    /// Records a refused upload or deletion. The store is reported as failing until the returned value is dropped.
     pub(crate) fn refuse(&self, cause: &str) -> Arc<str> {
         let cause = Arc::from(cause);
         self.refusals.lock().push(Arc::downgrade(&cause));

@@ -231,6 +231,7 @@ impl Store {
         let prefix = self.locate(directory);
         let timeout = self.timeout;
         let after = after.map(|after| self.locate(after));
+        let confirm_empty = self.confirm_empty();
         let list = async move {
             let listing = match &after {
                 Some(after) => objects.list_with_offset(Some(&prefix), after),
@@ -241,6 +242,9 @@ impl Store {
                 found.extend(object.location.filename().and_then(|name| parse(name, object.size)));
             })
             .await?;
+            if found.is_empty() {
+                confirm_empty.await?;
+            }
             Ok(found)
         };
         self.run(Operation::List, directory, list).await
@@ -250,9 +254,34 @@ impl Store {
     pub(crate) async fn list_directories(&self, directory: &str) -> Result<Vec<String>, RemoteError> {
         let objects = Arc::clone(&self.objects);
         let prefix = self.locate(directory);
-        let list = async move { Ok(objects.list_with_delimiter(Some(&prefix)).await?.common_prefixes) };
+        let confirm_empty = self.confirm_empty();
+        let list = async move {
+            let found = objects.list_with_delimiter(Some(&prefix)).await?.common_prefixes;
+            if found.is_empty() {
+                confirm_empty.await?;
+            }
+            Ok(found)
+        };
         let found = self.run(Operation::List, directory, within(self.timeout, list)).await?;
         Ok(found.iter().filter_map(Path::filename).map(str::to_owned).collect())
+    }
+
+    /// Checks that an empty listing came from an object store, by reading an object that never exists. The cloud
+    /// clients take any page with status 200, such as a gateway's, for an empty listing.
+    fn confirm_empty(&self) -> impl Future<Output = Result<(), Failure>> + Send + use<> {
+        let objects = Arc::clone(&self.objects);
+        let location = self.locate(&format!("{PROBES}/absent"));
+        let is_directory = self.directories.is_some();
+        within(self.timeout, async move {
+            if is_directory {
+                return Ok(());
+            }
+            match objects.get(&location).await.map_err(Failure::from) {
+                Err(Failure::NotFound) => Ok(()),
+                Err(failure) => Err(failure),
+                Ok(_) => Err(Failure::Other("the server that responds is no object store".to_owned())),
+            }
+        })
     }
 
     /// Deletes an object, if it exists.

@@ -17,12 +17,22 @@ pub(super) async fn list(broker: &Broker, only: Option<TopicId>) -> Result<Vec<S
 
     let mut found = Vec::new();
     for topic_id in topics {
+        let mut partitions = Vec::new();
         for partition in tier.partitions(topic_id).await? {
             if image.partition(topic_id, partition).is_none()
                 && let Some(stored) = tier.inspect(topic_id, partition).await?
             {
-                found.push(describe(topic_id, partition, stored));
+                partitions.push(describe(topic_id, partition, stored));
             }
+        }
+        // Only segments have the topic's name, so a partition whose records have all expired takes it from another.
+        let name = partitions.iter().map(|it| it.topic.clone()).find(|name| !name.is_empty());
+        let Some(name) = name else { continue };
+        for mut partition in partitions {
+            if partition.topic.is_empty() {
+                partition.topic.clone_from(&name);
+            }
+            found.push(partition);
         }
     }
     Ok(found)

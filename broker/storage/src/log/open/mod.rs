@@ -234,9 +234,14 @@ impl Log {
     }
 
     pub(super) fn recover_in_place(&mut self, now_ms: i64) -> Result<(), OpenError> {
-        let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
         self.save_damage()?;
         self.save_local_start()?;
+        self.load_again(now_ms)
+    }
+
+    /// Replaces the log's state with what its files say.
+    pub(super) fn load_again(&mut self, now_ms: i64) -> Result<(), OpenError> {
+        let last_stop = LastStop { clean: false, offsets: self.shared.read().offsets() };
         let opened = Self::open_for(Purpose::Reopened, &self.dir, self.config.clone(), last_stop, now_ms)?;
         let shared = self.shared.clone();
         let checkpointed = self.checkpointed;

@@ -1,0 +1,101 @@
+//! A restored log beside a store from a later time, for every combination of a small history.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use futures::FutureExt as _;
+use tiered::{Policy, RemoteLog, Situation};
+use wire::batch::Batches;
+use wire::ids::{LeaderEpoch, Offset};
+
+use crate::machine::Machine;
+use crate::remote_log::{OFFLOADING, connect, find, open_store};
+use crate::replica::*;
+
+/// The end of the original's uploads. A segment has two records.
+const UPLOADED: i64 = 8;
+
+async fn lead(remote: &RemoteLog, policy: &Policy, epoch: i32) {
+    let situation = Situation { is_leader: true, leader_epoch: LeaderEpoch(epoch), ..Situation::default() };
+    // A round fails if it finds that a copy has no data, and the next one uploads it again.
+    let _ = remote.maintain(policy, &situation, &|_| async {}.boxed()).await;
+    assert!(remote.maintain(policy, &situation, &|_| async {}.boxed()).await);
+}
+
+/// The directory with the data of the segment that ends at `end`.
+fn data_of(store: &Path, end: i64) -> Option<PathBuf> {
+    let manifest = find(store, &format!("{end:020}_"))?;
+    find(store, manifest.file_name()?.to_str()?.splitn(6, '_').last()?)
+}
+
+/// The offsets of all remote and local records.
+async fn offsets(replica: &Replica, remote: &RemoteLog) -> Vec<i64> {
+    let mut found = Vec::new();
+    let mut from = replica.log.start_offset();
+    while from < replica.log.local_start_offset() {
+        let records = remote.read(from, 1000).await.unwrap();
+        found.extend(Batches::new(records.batches).map(|batch| batch.unwrap().header.base_offset.0));
+        from = records.next_offset;
+    }
+    found.extend(replica.visible(i64::MAX));
+    found
+}
+
+async fn restore(snapshot_end: i64, trim: i64, lost_end: Option<i64>) {
+    let (machine, _entered) = Machine::enter();
+    let (home, tier) = open_store();
+    let mut replica = Replica::new(&machine, config(SMALL, false));
+    replica.put(&[0; UPLOADED as usize + 1]);
+    let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
+    let remote = tier.log(replica.log.clone());
+    lead(&remote, &copying, 0).await;
+
+    let snapshot = tempfile::tempdir().unwrap();
+    let copy = |from: &Path, to: &Path| {
+        fs::read_dir(to).unwrap().for_each(|entry| fs::remove_file(entry.unwrap().path()).unwrap());
+        for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+        }
+    };
+    replica.restart(|folder| copy(folder, snapshot.path()));
+    replica.log.set_start_offset(Offset(trim)).await.unwrap();
+    lead(&tier.log(replica.log.clone()), &copying, 0).await;
+    if let Some(data) = lost_end.and_then(|end| data_of(home.path(), end)) {
+        fs::remove_dir_all(data).unwrap();
+    }
+    replica.restart(|folder| copy(snapshot.path(), folder));
+    replica.log.truncate_to(Offset(snapshot_end)).await.unwrap();
+    let case = format!("snapshot to {snapshot_end}, trim to {trim}, no data before {lost_end:?}");
+    assert_eq!(replica.log.start_offset(), Offset(0), "{case}");
+
+    let tier = connect(&home);
+    let remote = tier.log(replica.log.clone());
+    if let Some(restart) = remote.catch_up().await.unwrap() {
+        replica.log.continue_after(restart.history, restart.producers).await.unwrap();
+    }
+    let from = snapshot_end.max(trim);
+    let end = match lost_end {
+        Some(lost_end) if lost_end > from => (lost_end - 2).max(from),
+        _ => UPLOADED,
+    };
+    let expected = Vec::from_iter((0..snapshot_end).chain(from..end));
+    assert_eq!(offsets(&replica, &remote).await, expected, "{case}");
+
+    lead(&remote, &OFFLOADING, 1).await;
+    assert_eq!(offsets(&replica, &remote).await, expected, "{case}, after offloading");
+    let stored = tier.inspect(replica.log.topic_id(), 0).await.unwrap();
+    if replica.log.start_offset() < replica.log.local_start_offset() {
+        assert_eq!(stored.unwrap().history.start, replica.log.start_offset(), "{case}, in a rebuild");
+    }
+}
+
+#[tokio::test]
+async fn a_restored_log_keeps_its_records_and_gains_the_intact_later_ones() {
+    for snapshot_end in [0, 3, 4, UPLOADED] {
+        for trim in [0, 1, 4, 6, UPLOADED] {
+            for lost_end in [None, Some(2), Some(4), Some(6), Some(UPLOADED)] {
+                restore(snapshot_end, trim, lost_end).await;
+            }
+        }
+    }
+}
