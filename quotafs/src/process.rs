@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
@@ -79,13 +79,30 @@ pub(crate) fn ids() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// Returns the PIDs of a process's children. The process must be single-threaded.
+/// Returns the PIDs of a process's children.
 pub(crate) fn children(id: u32) -> Vec<u32> {
-    match std::fs::read_to_string(format!("/proc/{id}/task/{id}/children")) {
-        Ok(listed) => listed.split_whitespace().filter_map(|child| child.parse().ok()).collect(),
-        // Scan all processes instead: the `children` file requires `CONFIG_PROC_CHILDREN`.
-        Err(_) => ids().filter(|child| Process::with_id(*child).is_some_and(|it| it.parent == id)).collect(),
+    // The `children` files require `CONFIG_PROC_CHILDREN`.
+    if !Path::new("/proc/thread-self/children").exists() {
+        return ids().filter(|child| Process::with_id(*child).is_some_and(|it| it.parent == id)).collect();
     }
+    let mut children = Vec::new();
+    for thread in std::fs::read_dir(format!("/proc/{id}/task")).into_iter().flatten().flatten() {
+        // A thread that has exited has no children.
+        let listed = std::fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+        children.extend(listed.split_whitespace().filter_map(|child| child.parse::<u32>().ok()));
+    }
+    children
+}
+
+/// Returns the PIDs of a process's descendants, each parent before its children.
+pub(crate) fn descendants(id: u32) -> Vec<u32> {
+    let mut found = children(id);
+    let mut next = 0;
+    while let Some(&parent) = found.get(next) {
+        found.extend(children(parent));
+        next += 1;
+    }
+    found
 }
 
 /// The id of a thread's process.

@@ -256,7 +256,7 @@ impl Drop for Xfs {
     }
 }
 
-fn run_command(command: &mut Command) {
+pub(crate) fn run_command(command: &mut Command) {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }

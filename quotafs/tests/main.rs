@@ -7,6 +7,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod actor;
 mod command_line;
 mod conditions;
 mod conformance;

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2034
 # An acknowledged key stays. The server is a daemon, and listens only on a socket beside the disk.
-# Under `posix`, an append can leave zeros, with which Redis refuses to start.
+# An append can leave zeros, on ext4 too. Redis refuses to start with them, so the check cuts them off first.
 options=(--model ext4 --faults 'power-loss,torn-write')
 cause='its data was not synced'
 
@@ -26,6 +26,7 @@ workload() {
 }
 
 check() {
+  redis-check-aof --fix appendonlydir/appendonly.aof.manifest <<<y
   start
   while read -r key; do [ "$(request get "$key" </dev/null)" = value ]; done
 }

@@ -122,11 +122,11 @@ fn watch_sync_calls(command: &mut Command, disk: &CommandDisk) -> io::Result<Opt
     if !disk.mount.volume().has_record() {
         return Ok(None);
     }
-    let volume = std::sync::Arc::downgrade(disk.mount.volume());
+    let kernel = disk.mount.kernel().clone();
     let faults = disk.mount.faults().clone();
     let sync = move |_| {
-        if let Some(Err(error)) =
-            volume.upgrade().filter(|_| !faults.has_outage()).map(|volume| volume.sync_all())
+        if !faults.has_outage()
+            && let Err(error) = kernel.sync()
         {
             tracing::warn!(%error, "cannot sync the backing filesystem");
         }

@@ -22,8 +22,8 @@ const AFTER_HELP: &str = "\
 All three commands run in the disk, $QUOTAFS_DIR. The check gets the workload's standard output on its standard
 input and in the file $QUOTAFS_OUTPUT; after a power loss, only what was printed before it.
 
-Exit codes: 0 if every point passed, 1 if one failed, 2 if the sweep could not be run, 3 if no call got its fault,
-130 if interrupted.";
+Exit codes: 0 if every point passed, 1 if one failed, 2 if the sweep could not be run, 3 if most points were not
+reached, 130 if interrupted.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]

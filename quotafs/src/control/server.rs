@@ -217,7 +217,10 @@ impl Shared {
             Request::Events { after, wait_ms } => {
                 json(Ok::<_, String>(self.faults.events_after(after, Duration::from_millis(wait_ms))))
             }
-            Request::Crash { survives, dry_run: true } => json(self.volume.predict_crash(survives)),
+            Request::Crash { survives, dry_run: true } => {
+                self.kernel.collect_stores(None);
+                json(self.volume.predict_crash(survives))
+            }
             Request::Crash { survives, .. } => json(self.kernel.crash(survives)),
             Request::Unmount { force } => {
                 let (done, response) = channel();

@@ -46,6 +46,8 @@ struct ChangedFile {
     has_data: bool,
     is_resized: bool,
     is_truncated: bool,
+    /// Whether ext4's journal extends the file even if none of its data is written.
+    is_extended: bool,
     has_new_attributes: bool,
 }
 
@@ -151,6 +153,7 @@ impl Changes {
             has_data: data.is_some(),
             is_resized,
             is_truncated,
+            is_extended: data.is_some_and(|data| data.journalled_size > data.min_size),
             has_new_attributes,
         });
         self.all.extend(
@@ -328,6 +331,8 @@ impl Changes {
                 Mix::Changes { kept, lost }
             } else if group.needs_journal && (has_only_truncation || has_only_data) {
                 Mix::Journal
+            } else if group.needs_journal && !is_journal_lost && file.is_extended && kept.is_empty() {
+                Mix::Zeros
             } else {
                 return None;
             };

@@ -84,6 +84,8 @@ pub(crate) enum Mix {
     Changes { kept: Vec<Part>, lost: Vec<Part> },
     /// ext4's journal keeps a truncation without the later data, or loses the length of surviving data.
     Journal,
+    /// ext4's journal keeps a greater length without its data.
+    Zeros,
 }
 
 /// What one change of a file covers.

@@ -41,9 +41,13 @@ pub(crate) struct Unsynced {
     boundaries: BTreeSet<u64>,
     /// The file's minimum length since the sync.
     pub(super) min_size: u64,
+    /// The length that ext4's next journal commit makes durable even if no data is written (`i_disksize`).
+    pub(super) journalled_size: u64,
+    /// The blocks that a write has added. ext4 allocates them only at their writeback.
+    delayed: Extents,
     was_emptied: bool,
-    /// Whether the file was truncated to zero, rewritten and closed. ext4 then writes its data with the next
-    /// journal commit.
+    /// Whether the file was truncated to zero, given delayed blocks and closed. ext4 then writes its data with the
+    /// next journal commit.
     pub(super) is_flushed: bool,
 }
 
@@ -87,26 +91,65 @@ impl Files {
         Ok(())
     }
 
+    /// Records a write that is about to be made. Must follow [`change`](Self::change).
+    pub(crate) fn write(&self, id: InodeId, extents: &Extents, bytes: Range<u64>) -> Result<(), Errno> {
+        let mut all = self.unsynced.lock();
+        let Some(unsynced) = all.get_mut(&id) else { return Ok(()) };
+        let blocks = blocks_of(bytes.start, bytes.end - bytes.start);
+        for run in extents.missing(blocks.clone()) {
+            unsynced.delayed.insert(run);
+        }
+
+        // ext4 journals the length at once for the part of an append that lies in a block with data on the disk. A
+        // block of zeros is taken for one that was only preallocated.
+        let last = unsynced.min_size / BLOCK_BYTES;
+        let end = bytes.end.min(unsynced.min_size.next_multiple_of(BLOCK_BYTES));
+        let has_data = unsynced.blocks.get(&last).is_some_and(|data| !data.is_empty());
+        if blocks.contains(&last) && has_data && end > unsynced.journalled_size {
+            let size = fstat(unsynced.file.get()?)?.st_size.unsigned_abs();
+            if end > size {
+                unsynced.journalled_size = end;
+            }
+        }
+        Ok(())
+    }
+
     /// Records the file's new length. Must follow [`change`](Self::change).
     pub(crate) fn resize(&self, id: InodeId, size: u64) {
         if let Some(unsynced) = self.unsynced.lock().get_mut(&id) {
             unsynced.min_size = unsynced.min_size.min(size);
+            unsynced.journalled_size = size;
+            unsynced.delayed.remove(size.div_ceil(BLOCK_BYTES)..u64::MAX);
             unsynced.was_emptied |= size == 0;
         }
     }
 
-    pub(super) fn close(&self, id: InodeId) {
+    /// Records that `fallocate` has made the file at least `size` long. Must follow [`change`](Self::change).
+    pub(crate) fn extend(&self, id: InodeId, size: u64) {
         if let Some(unsynced) = self.unsynced.lock().get_mut(&id) {
-            unsynced.is_flushed = unsynced.was_emptied;
+            unsynced.journalled_size = unsynced.journalled_size.max(size);
         }
     }
 
-    /// Simulates an ext4 journal commit. It makes all truncations durable, as well as the data of each file that was
-    /// truncated to zero, rewritten and closed (`is_flushed`).
+    pub(super) fn has_delayed_blocks(&self, id: InodeId) -> bool {
+        self.unsynced.lock().get(&id).is_some_and(|unsynced| unsynced.delayed.blocks() > 0)
+    }
+
+    pub(super) fn close(&self, id: InodeId) {
+        if let Some(unsynced) = self.unsynced.lock().get_mut(&id) {
+            unsynced.is_flushed = unsynced.was_emptied && unsynced.delayed.blocks() > 0;
+        }
+    }
+
+    /// Simulates an ext4 journal commit. It makes all journalled lengths durable, as well as the data of each file
+    /// that `is_flushed`.
     pub(super) fn commit(&self) {
         let mut all = self.unsynced.lock();
         all.retain(|_, unsynced| !unsynced.is_flushed);
-        all.values_mut().for_each(Unsynced::commit_truncation);
+        for unsynced in all.values_mut() {
+            unsynced.commit_truncation();
+            unsynced.raise_size(unsynced.journalled_size);
+        }
     }
 
     /// Makes the blocks that overlap the range `bytes` durable. Returns whether that changed the file's durable
@@ -167,7 +210,11 @@ impl Files {
         let mut all = self.unsynced.lock();
         if let Some(newer) = all.remove(&id) {
             older.min_size = older.min_size.min(newer.min_size);
+            older.journalled_size = newer.journalled_size;
             older.boundaries.extend(newer.boundaries);
+            for run in newer.delayed.runs() {
+                older.delayed.insert(run.clone());
+            }
             for run in newer.written.runs() {
                 older.written.insert(run.clone());
             }
@@ -259,6 +306,8 @@ impl Unsynced {
             written: Extents::default(),
             boundaries: BTreeSet::new(),
             min_size: size,
+            journalled_size: size,
+            delayed: Extents::default(),
             was_emptied: false,
             is_flushed: false,
         })
@@ -298,12 +347,17 @@ impl Unsynced {
             self.allocated.insert(run);
         }
         self.written.remove(blocks.clone());
+        self.delayed.remove(blocks.clone());
         self.boundaries.extend([blocks.start, blocks.end]);
         self.blocks.extract_if(blocks, |_, _| true).for_each(drop);
 
         let needed = self.size.max(bytes.end);
         let has_unsynced_tail = within(&self.written, needed / BLOCK_BYTES..u64::MAX).next().is_some();
-        let durable_size = if has_unsynced_tail { needed } else { size };
+        self.raise_size(if has_unsynced_tail { needed } else { size });
+    }
+
+    /// Makes a length durable that is at least the durable one.
+    fn raise_size(&mut self, durable_size: u64) {
         // The durable length may have grown over preallocated blocks that still have unsynced writes. No old content
         // was saved for them, because they lay past the durable end of the file. Save zeros now, so that a power loss
         // can undo those writes.
@@ -314,6 +368,7 @@ impl Unsynced {
         }
         self.size = durable_size;
         self.min_size = durable_size;
+        self.journalled_size = self.journalled_size.max(durable_size);
     }
 
     /// The changed blocks in ascending order, divided wherever a write began or ended.

@@ -30,7 +30,7 @@ use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::volume::InodeId;
+use crate::volume::{Copied, InodeId};
 use attributes::Attributes;
 pub(crate) use attributes::SavedAttributes;
 pub(crate) use changes::Changes;
@@ -139,10 +139,10 @@ impl Record {
         self.files.sync_all();
     }
 
-    /// Handles a rename over an existing file. The ext4 model makes the renamed file's data durable, because ext4
-    /// flushes it before committing the rename.
+    /// Handles a rename over an existing file. If the renamed file has delayed blocks, the ext4 model makes its data
+    /// durable, because ext4 flushes it before committing the rename.
     pub(crate) fn replaced_with(&self, id: InodeId) {
-        if self.model == Model::Ext4 {
+        if self.model == Model::Ext4 && self.files.has_delayed_blocks(id) {
             self.files.take(id);
         }
     }
@@ -186,22 +186,23 @@ impl Record {
     }
 
     /// Reverts the backing directory to its durable state, keeping the unsynced changes that `survivors` selects.
+    /// Returns the deleted inodes that it has recreated.
     pub(crate) fn restore(
         &self,
         root: &OwnedFd,
         survivors: Survivors,
         path: &dyn Fn(&OwnedFd) -> PathBuf,
-    ) -> Result<(), Errno> {
+    ) -> Result<Vec<Copied>, Errno> {
         let fate = |inode: &OwnedFd| self.model.fate(survivors, &path(inode));
         self.attributes.keep(|inode| fate(inode).keeps_inode())?;
         self.files.undo(fate, |_, _, undo| undo.apply())?;
         // Restore attributes before directory entries, because recreating a deleted file copies the attributes that
         // its inode has at that moment. Restore them again afterwards, because changing entries updates timestamps.
         self.attributes.restore()?;
-        self.names.restore(root, self.model.names(survivors))?;
+        let recreated = self.names.restore(root, self.model.names(survivors))?;
         self.attributes.restore()?;
         self.clear();
-        Ok(())
+        Ok(recreated)
     }
 
     pub(crate) fn clear(&self) {

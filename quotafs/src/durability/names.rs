@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use super::reboot::{EntryToRestore, restore_entries};
 use super::{Pin, Survives};
 use crate::fault::random;
-use crate::volume::InodeId;
+use crate::volume::{Copied, InodeId};
 
 /// A name in a directory.
 pub(super) type Name = (InodeId, OsString);
@@ -161,8 +161,8 @@ impl Names {
         Ok(returning)
     }
 
-    /// Reverts all unsynced directory entries, except for the changes that survive.
-    pub(super) fn restore(&self, root: &OwnedFd, survives: Survives) -> Result<(), Errno> {
+    /// Reverts all unsynced directory entries, except for the changes that survive. Returns the recreated inodes.
+    pub(super) fn restore(&self, root: &OwnedFd, survives: Survives) -> Result<Vec<Copied>, Errno> {
         let mut all = std::mem::take(&mut *self.all.lock());
         let lost = all.lost(survives);
         all.changed.retain(|name, _| lost.contains(name));

@@ -16,7 +16,7 @@ use rustix::io::Errno;
 use super::Pin;
 use super::attributes::SavedAttributes;
 use super::names::PreviousInode;
-use crate::volume::{InodeId, by_descriptor, copy_sparse, reopen_as_owner};
+use crate::volume::{Copied, InodeId, by_descriptor, copy_sparse, reopen_as_owner};
 
 /// A temporary directory that holds displaced entries while the durable ones are restored.
 const STAGING_DIRECTORY: &str = ".quotafs-crash";
@@ -30,10 +30,10 @@ pub(super) struct EntryToRestore {
     pub(super) previous: Option<PreviousInode>,
 }
 
-/// Points each entry at its previous inode, or removes it if it had none.
-pub(super) fn restore_entries(root: &OwnedFd, names: Vec<EntryToRestore>) -> Result<(), Errno> {
+/// Points each entry at its previous inode, or removes it if it had none. Returns the recreated inodes.
+pub(super) fn restore_entries(root: &OwnedFd, names: Vec<EntryToRestore>) -> Result<Vec<Copied>, Errno> {
     if names.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
 
     let staging_path = by_descriptor(root).join(STAGING_DIRECTORY);
@@ -53,7 +53,7 @@ pub(super) fn restore_entries(root: &OwnedFd, names: Vec<EntryToRestore>) -> Res
     // pass restores the entries whose directory now exists.
     loop {
         let is_there = |entry: &EntryToRestore| {
-            recreated.0.contains_key(&entry.directory)
+            recreated.inodes.contains_key(&entry.directory)
                 || entry.descriptor.get().is_ok_and(|found| exists(&found))
         };
         let (ready, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(is_there);
@@ -64,8 +64,9 @@ pub(super) fn restore_entries(root: &OwnedFd, names: Vec<EntryToRestore>) -> Res
         left = waiting;
     }
 
-    recreated.0.values().try_for_each(|(inode, attributes)| attributes.restore(&*inode.get()?))?;
-    remove(&staging_path)
+    recreated.inodes.values().try_for_each(|(inode, attributes)| attributes.restore(&*inode.get()?))?;
+    remove(&staging_path)?;
+    Ok(recreated.copies)
 }
 
 fn remove(staging_path: &Path) -> Result<(), Errno> {
@@ -83,10 +84,13 @@ fn exists(inode: &OwnedFd) -> bool {
     fstat(inode).is_ok_and(|stat| stat.st_nlink > 0)
 }
 
-/// The inodes that were recreated after a power loss, with their attributes. The key is the id of the deleted inode
-/// that each one replaces.
+/// The inodes that were recreated after a power loss.
 #[derive(Debug, Default)]
-struct Recreated(HashMap<InodeId, (Pin, SavedAttributes)>);
+struct Recreated {
+    /// The new inodes with their attributes, by the id of the deleted inode that each one replaces.
+    inodes: HashMap<InodeId, (Pin, SavedAttributes)>,
+    copies: Vec<Copied>,
+}
 
 impl Recreated {
     fn restore_entry(
@@ -94,8 +98,8 @@ impl Recreated {
         EntryToRestore { directory, name, descriptor, previous }: EntryToRestore,
     ) -> Result<(), Errno> {
         let Some(PreviousInode { id, inode }) = previous else { return Ok(()) };
-        let directory = self.0.get(&directory).map_or(&descriptor, |(recreated, _)| recreated).get()?;
-        if let Some((recreated, _)) = self.0.get(&id) {
+        let directory = self.inodes.get(&directory).map_or(&descriptor, |(recreated, _)| recreated).get()?;
+        if let Some((recreated, _)) = self.inodes.get(&id) {
             let recreated = recreated.get()?;
             return linkat(CWD, by_descriptor(&recreated), &*directory, &name, AtFlags::SYMLINK_FOLLOW);
         }
@@ -128,7 +132,8 @@ impl Recreated {
 
         let recreated =
             openat(&*directory, &name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
-        self.0.insert(id, (Pin::new(Arc::new(recreated)), SavedAttributes::of(&inode)?));
+        self.copies.push(Copied { original: stat.st_ino, copy: fstat(&recreated)?.st_ino });
+        self.inodes.insert(id, (Pin::new(Arc::new(recreated)), SavedAttributes::of(&inode)?));
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStringExt as _;
-use std::os::unix::fs::{FileExt as _, symlink};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use super::undo::Undo;
 use super::{CrashState, Record};
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{
-    allocated_extents, by_descriptor, copy_limits, copy_sparse, read_limits, reopen_as_owner,
+    Copied, allocated_extents, by_descriptor, copy_limits, copy_sparse, read_limits, reopen_as_owner,
 };
 
 /// The number of blocks per read.
@@ -163,7 +163,8 @@ impl Snapshot {
     }
 
     /// Builds a crash state in the empty directory `to`, omitting the changes marked in `lost`.
-    pub(crate) fn make(&self, lost: &CrashState, to: &Path) -> io::Result<()> {
+    pub(crate) fn make(&self, lost: &CrashState, to: &Path) -> io::Result<Vec<Copied>> {
+        let mut copies = Vec::new();
         let state = self.changes.state(lost);
         let mut made = HashMap::<InodeNumber, PathBuf>::new();
         let mut attributes = Vec::new();
@@ -187,11 +188,15 @@ impl Snapshot {
                 }
             }
             attributes.push((path.clone(), self.attributes(number, node, state.files.get(&number))));
+            copies.push(Copied { original: number, copy: fs::symlink_metadata(&path)?.ino() });
             made.insert(number, path);
         }
 
         // Restore attributes in reverse order, children first, because a directory may become read-only.
-        attributes.iter().rev().try_for_each(|(path, attributes)| Ok(attributes.restore(&open_inode(path)?)?))
+        for (path, attributes) in attributes.iter().rev() {
+            attributes.restore(&open_inode(path)?)?;
+        }
+        Ok(copies)
     }
 
     /// Hashes the names, contents and permissions of the crash state given by `lost`. Timestamps are ignored.

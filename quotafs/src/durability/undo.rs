@@ -65,11 +65,12 @@ impl<'a> Undo<'a> {
         let is_lost = |block| !fate.keeps(block) || fate.journal == Journal::Lost && is_new(block);
 
         if is_committed {
-            // ext4 writes data before it commits the new length, so the file ends at the first lost appended
-            // block.
+            // ext4 writes delayed blocks before it commits the length that covers them. So the file ends at the first
+            // lost appended block, unless the journal has a greater length already.
             let mut appended = durable_size / BLOCK_BYTES..self.current_size.div_ceil(BLOCK_BYTES);
             let first_lost = appended.find(|block| is_lost(*block));
-            self.size = first_lost.map_or(self.current_size, |block| durable_size.max(block * BLOCK_BYTES));
+            self.size = first_lost
+                .map_or(self.current_size, |block| unsynced.journalled_size.max(block * BLOCK_BYTES));
         } else if !fate.keeps_inode() {
             (self.size, self.allocated) = (durable_size, Some(&unsynced.allocated));
         }

@@ -80,6 +80,11 @@ const ALIASES: [(Operation, &[&str]); 14] = {
 };
 
 impl Operation {
+    /// Whether the operation writes data, and returns its count.
+    pub(crate) fn writes_data(self) -> bool {
+        matches!(self, Self::Write | Self::CopyFileRange)
+    }
+
     /// Resolves an operation name, a system call alias or a group name such as `sync` to its operations.
     pub fn named(name: &str) -> Result<Vec<Self>, String> {
         let name = &*name.trim().to_ascii_lowercase().replace('-', "_");

@@ -143,6 +143,14 @@ impl Plan {
         })
     }
 
+    /// The most bytes that the call may transfer.
+    pub(crate) fn short_bytes(&self) -> Option<u64> {
+        self.effects().find_map(|(effect, ..)| match effect {
+            Effect::ShortBytes(most) => Some(*most),
+            _ => None,
+        })
+    }
+
     /// If the plan fails a sync, returns what happens to the unsynced data.
     pub fn failed_sync(&self) -> Option<Aftermath> {
         self.effects().find_map(|(effect, ..)| match effect {

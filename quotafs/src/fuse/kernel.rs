@@ -1,6 +1,7 @@
 //! Invalidates the kernel's caches.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use parking_lot::Mutex;
 use crate::durability::{Loss, Survives, Survivors};
 use crate::quota::BLOCK_BYTES;
 use crate::trace::{Observers, Trace};
-use crate::volume::{CrashError, InodeId, Volume};
+use crate::volume::{CrashError, InodeId, Numbers, Volume};
 
 /// An invalidation that takes longer than this is assumed to be blocked by a hung call on the inode.
 pub(super) const INVALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,20 +21,24 @@ pub(super) const INVALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// well within the timeout.
 const EVICT_BLOCKS: u64 = 64;
 
+const WHOLE_FILE: Range<u64> = 0..i64::MAX.cast_unsigned();
+
 /// A handle for invalidating the kernel's caches of a mount.
 #[derive(Debug, Clone)]
 pub(crate) struct Kernel {
     volume: Arc<Volume>,
     notifier: Arc<OnceLock<Notifier>>,
+    /// The number of power losses that are collecting the stores through mappings.
+    collecting: Arc<AtomicUsize>,
     pub(crate) observers: Observers,
 }
 
 impl Kernel {
     pub(crate) fn new(volume: Arc<Volume>) -> Self {
-        Self { volume, notifier: Arc::default(), observers: Observers::default() }
+        Self { volume, notifier: Arc::default(), collecting: Arc::default(), observers: Observers::default() }
     }
 
-    pub(super) fn volume(&self) -> &Arc<Volume> {
+    pub(crate) fn volume(&self) -> &Arc<Volume> {
         &self.volume
     }
 
@@ -61,11 +66,47 @@ impl Kernel {
         // Invalidate all cached dentries by bumping the FUSE epoch. Ignore errors: kernels before 6.16 do not
         // support this.
         let _ = notifier.inc_epoch();
+        self.invalidate_ranges(inodes.into_iter().map(|inode| (inode, WHOLE_FILE)).collect());
+    }
 
+    /// Has the kernel write back all stores through mappings. They become unsynced writes. It waits without a
+    /// timeout, so no call may hang, and it must not be called while serving a request.
+    pub(crate) fn write_back(&self) {
+        let mut inodes = self.volume.known_inodes();
+        // A sweep numbers the writes, so their order must be the same in each run.
+        inodes.sort_by_cached_key(|inode| self.volume.path_of(*inode).ok());
+        inodes.into_iter().for_each(|inode| self.invalidate(inode));
+    }
+
+    /// Has the kernel write back the stores that precede a power loss. They meet no fault.
+    /// `locked` has the blocks of the request in progress, whose pages the kernel may hold until the reply.
+    pub(crate) fn collect_stores(&self, locked: Option<(InodeId, Range<u64>)>) {
+        let mut ranges = Vec::new();
+        for inode in self.volume.known_inodes() {
+            match &locked {
+                Some((id, blocks)) if *id == inode => {
+                    let [start, end] = [blocks.start, blocks.end]
+                        .map(|block| block.saturating_mul(BLOCK_BYTES).min(WHOLE_FILE.end));
+                    ranges.extend([(inode, 0..start), (inode, end..WHOLE_FILE.end)]);
+                }
+                _ => ranges.push((inode, WHOLE_FILE)),
+            }
+        }
+        self.collecting.fetch_add(1, Ordering::AcqRel);
+        self.invalidate_ranges(ranges);
+        self.collecting.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    pub(super) fn is_collecting_stores(&self) -> bool {
+        self.collecting.load(Ordering::Acquire) > 0
+    }
+
+    /// Invalidates these bytes, and the attributes of their inodes. The kernel writes dirty pages back first.
+    fn invalidate_ranges(&self, ranges: Vec<(InodeId, Range<u64>)>) {
         // Invalidate on background threads, because invalidating an inode blocks while a hung call holds its page
         // locks. That must not hold up the other inodes or our caller, which may be about to release the hung
         // call.
-        let left = Arc::new(Mutex::new(inodes.into_iter()));
+        let left = Arc::new(Mutex::new(ranges.into_iter()));
         let (done, ended) = channel();
         let mut running = 0;
         loop {
@@ -74,7 +115,7 @@ impl Kernel {
             let done = done.clone();
             let invalidate = move || {
                 let next = || left_to_do.lock().next();
-                std::iter::from_fn(next).for_each(|inode| kernel.invalidate(inode));
+                std::iter::from_fn(next).for_each(|(inode, bytes)| kernel.invalidate_range(inode, bytes));
                 // Ignore a send error, which only means that the caller has stopped waiting.
                 let _ = done.send(());
             };
@@ -95,6 +136,9 @@ impl Kernel {
 
     /// Simulates a power loss and invalidates the kernel's caches.
     pub(crate) fn crash(&self, survivors: impl Into<Survivors>) -> Result<Loss, CrashError> {
+        if self.volume.has_record() {
+            self.collect_stores(None);
+        }
         let known = self.volume.known_inodes();
         let loss = self.volume.crash_with(survivors.into())?;
         self.invalidate_inodes(known);
@@ -102,7 +146,7 @@ impl Kernel {
     }
 
     /// Lets `replace` change the backing directory, then invalidates the kernel's caches.
-    pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
+    pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<Numbers>) -> std::io::Result<()> {
         let known = self.volume.known_inodes();
         self.volume.reload(replace)?;
         self.invalidate_inodes(known);
@@ -112,7 +156,9 @@ impl Kernel {
     /// Makes all changes durable, including those made through memory mappings.
     pub(crate) fn sync(&self) -> rustix::io::Result<()> {
         // Invalidate first, which makes the kernel write back its dirty pages.
-        self.invalidate_all();
+        self.invalidate_ranges(
+            self.volume.known_inodes().into_iter().map(|inode| (inode, WHOLE_FILE)).collect(),
+        );
         self.volume.sync_all()
     }
 
@@ -126,8 +172,11 @@ impl Kernel {
 
     /// Simulates a power loss in the middle of a FUSE request on inode `id`, and invalidates the kernel's caches of
     /// all other inodes. The request holds kernel locks on `id`, so the caller must invalidate that inode after
-    /// replying.
-    pub(crate) fn crash_in_call(&self, id: InodeId, survives: Survives) {
+    /// replying. `blocks` are those of the request.
+    pub(crate) fn crash_in_call(&self, id: InodeId, blocks: Range<u64>, survives: Survives) {
+        if survives != Survives::Nothing {
+            self.collect_stores(Some((id, blocks)));
+        }
         let known = self.volume.known_inodes().into_iter().filter(|known| *known != id).collect();
         match self.volume.crash(survives) {
             Ok(_) => self.invalidate_inodes(known),

@@ -3,7 +3,7 @@
 use fuser::{Generation, INodeNo, ReplyDirectory, ReplyDirectoryPlus};
 use rustix::io::Errno;
 
-use super::reply::{attributes, kind, ttl};
+use super::reply::{attributes, entry_attributes, kind, ttl};
 use crate::fault::Caching;
 use crate::volume::{HandleId, InodeId, Result, Volume};
 
@@ -34,7 +34,7 @@ pub(super) fn entries(
             Err(Errno::NOENT) => return Ok(true),
             found => found?,
         };
-        let attributes = attributes(&found.attributes);
+        let (attributes, ttl) = entry_attributes(&found, caching);
         let full = reply.add(attributes.ino, entry.next, entry.name, &ttl, &attributes, Generation(0));
         if full {
             volume.forget(found.attributes.id, 1);

@@ -83,6 +83,8 @@ struct Planned {
     observation: Option<Observation>,
     /// The files whose mappings must be written back before the call takes space or caches holes.
     mapped_at_risk: Vec<InodeId>,
+    /// Whether the call writes back stores that precede a power loss. No rule applies to it.
+    is_collected: bool,
 }
 
 /// The target of a request: an inode, and optionally a name in it.
@@ -194,6 +196,10 @@ impl Server {
     fn configure(&mut self, config: &mut KernelConfig) {
         self.maps_uncached_files = config.capabilities().contains(InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP);
         for capability in CAPABILITIES {
+            // With `readdirplus`, fuser lists node IDs, which differ from inode numbers after a power loss.
+            if capability == InitFlags::FUSE_DO_READDIRPLUS && self.volume.has_record() {
+                continue;
+            }
             if let Err(missing) = config.add_capabilities(capability) {
                 tracing::debug!(?missing, "the kernel lacks FUSE capabilities that quotafs uses");
             }
@@ -272,8 +278,12 @@ impl Server {
     fn plan(&self, call: Call, subjects: Subjects<'_>, transfer: Transfer) -> Planned {
         let id = subjects.0.0;
         let target = CallTarget { volume: &self.volume, subjects, transfer, thread: call.thread };
-        let (plan, caching) = self.faults.plan(&call, &target);
-        let mut planned = Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new() };
+        let is_writeback = call.operation == Operation::Write && transfer == Transfer::Paging;
+        let is_collected = is_writeback && self.kernel.is_collecting_stores();
+        let (plan, caching) =
+            if is_collected { (None, Caching::Nothing) } else { self.faults.plan(&call, &target) };
+        let mut planned =
+            Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new(), is_collected };
         if self.kernel.observers.is_observed() {
             let (observation, effects) = self.kernel.observers.begin(&call, &target);
             planned.observation = Some(observation);
@@ -325,7 +335,7 @@ impl Server {
 fn serve_now<T, R: SendReply<T>>(
     kernel: &Kernel,
     faults: &Faults,
-    Planned { call, id, plan, caching, observation, mapped_at_risk }: Planned,
+    Planned { call, id, plan, caching, observation, mapped_at_risk, is_collected }: Planned,
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
@@ -337,7 +347,7 @@ fn serve_now<T, R: SendReply<T>>(
                 .volume()
                 .write_back_mapped(&mapped_at_risk, Some((id, blocks_of(call.offset, call.length))));
         }
-        run(kernel.volume(), |volume| match faults.has_no_power(&call) {
+        run(kernel.volume(), |volume| match !is_collected && faults.has_no_power(&call) {
             true => Err(Errno::IO),
             false => operation(volume, &mut reply, plan.as_ref()),
         })
@@ -350,7 +360,7 @@ fn serve_now<T, R: SendReply<T>>(
     let power_loss = plan.as_ref().and_then(Plan::power_loss);
     if let Some((plan, survives)) = plan.as_ref().zip(power_loss) {
         faults.cut_power(plan, &call);
-        kernel.crash_in_call(id, survives);
+        kernel.crash_in_call(id, blocks_of(call.offset, call.length), survives);
     }
 
     if let Some(observation) = observation {

@@ -56,9 +56,9 @@ pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {
 }
 
 /// Converts attributes to FUSE's.
-pub(super) fn attributes(Attributes { id, stat, allocated_bytes }: &Attributes) -> FileAttr {
+pub(super) fn attributes(Attributes { stat, allocated_bytes, .. }: &Attributes) -> FileAttr {
     FileAttr {
-        ino: INodeNo(id.0),
+        ino: INodeNo(stat.st_ino),
         size: stat.st_size.unsigned_abs(),
         blocks: allocated_bytes / 512,
         atime: system_time(stat.st_atime, signed_nanoseconds(stat.st_atime_nsec)),
@@ -74,6 +74,18 @@ pub(super) fn attributes(Attributes { id, stat, allocated_bytes }: &Attributes) 
         blksize: BLOCK_BYTES as u32,
         flags: 0,
     }
+}
+
+/// Converts an entry's attributes, and returns the time for which the kernel may cache them.
+///
+/// fuser sends an entry's `ino` as its node ID too. If the two differ, the attributes expire at once, so that `stat`
+/// gets the inode number from a request of its own.
+pub(super) fn entry_attributes(
+    Entry { attributes: found }: &Entry,
+    caching: Caching,
+) -> (FileAttr, Duration) {
+    let ttl = if found.id.0 == found.stat.st_ino { ttl(caching) } else { Duration::ZERO };
+    (FileAttr { ino: INodeNo(found.id.0), ..attributes(found) }, ttl)
 }
 
 macro_rules! impl_send_reply {
@@ -94,18 +106,16 @@ impl_send_reply! {
     ReplyEmpty, (): |reply, (), _| reply.ok();
     ReplyAttr, Attributes: |reply, found, caching| reply.attr(&ttl(caching), &attributes(&found));
     ReplyEntry, Entry: |reply, entry, caching| {
-        reply.entry(&ttl(caching), &attributes(&entry.attributes), Generation(0))
+        let (attributes, attributes_ttl) = entry_attributes(&entry, caching);
+        reply.entry_with_ttls(&attributes_ttl, &ttl(caching), &attributes, Generation(0))
     };
     ReplyOpen, (HandleId, OpenAccMode): |reply, (handle, access), caching| {
         reply.opened(FileHandle(handle.0), open_flags(access, caching))
     };
-    ReplyCreate, (Entry, HandleId, OpenAccMode): |reply, (entry, handle, access), caching| reply.created(
-        &ttl(caching),
-        &attributes(&entry.attributes),
-        Generation(0),
-        FileHandle(handle.0),
-        open_flags(access, caching),
-    );
+    ReplyCreate, (Entry, HandleId, OpenAccMode): |reply, (entry, handle, access), caching| {
+        let (attributes, ttl) = entry_attributes(&entry, caching);
+        reply.created(&ttl, &attributes, Generation(0), FileHandle(handle.0), open_flags(access, caching))
+    };
     ReplyLseek, u64: |reply, offset, _| reply.offset(i64::try_from(offset).unwrap_or(i64::MAX));
     ReplyStatx, StatxAttr: |reply, found, caching| reply.statx(&ttl(caching), &found);
     ReplyStatfs, Filesystem: |reply, space, _| reply.statfs(

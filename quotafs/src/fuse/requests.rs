@@ -20,7 +20,7 @@ use super::unwritten::WriteReply;
 use super::{Server, Subjects, Transfer, call, is_privileged, listing, ranged, run};
 use crate::fault::{Caching, Call, Operation, Plan};
 use crate::quota::BLOCK_BYTES;
-use crate::volume::{Change, HandleId, InodeId, New, Owner, Time, Volume};
+use crate::volume::{COPY_BYTES, Change, HandleId, InodeId, New, Owner, Time, Volume};
 
 fn inode(number: INodeNo) -> InodeId {
     InodeId(number.0)
@@ -500,6 +500,7 @@ impl Filesystem for Server {
         let from = (handle(fh_in), offset_in);
         let to = (handle(fh_out), offset_out);
         let privileged = is_privileged(request);
+        let length = length.min(COPY_BYTES as u64);
         let call = ranged(Operation::CopyFileRange, request, offset_out, length);
         let subjects = Subjects((inode(ino_out), None), Some((inode(ino_in), None)));
         let is_split = self.faults.splits_copies();
@@ -510,6 +511,7 @@ impl Filesystem for Server {
                 return Err(Errno::OPNOTSUPP);
             }
             refuse_if_full(plan, volume, (to.0, to.1, length))?;
+            let length = plan.and_then(Plan::short_bytes).map_or(length, |most| length.min(most));
             volume.copy(from, to, length, privileged)
         });
     }

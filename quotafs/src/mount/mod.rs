@@ -96,7 +96,7 @@ impl Mount {
             let device = replace::mount_on_dead(volume.root(), &mountpoint, config.acl)?;
             Session::from_fd(server, device, config.acl, config)?
         } else {
-            Session::new(server, path, &config)?
+            Session::new(server, path, &config).map_err(explain_mount_error)?
         };
         turns.connect(session.as_fd().try_clone_to_owned()?);
         let session = session.spawn()?;
@@ -235,6 +235,18 @@ impl Drop for Mount {
         }
         self.faults.clear();
     }
+}
+
+/// Names `/dev/fuse` if a mount has failed and that cannot be opened.
+fn explain_mount_error(error: io::Error) -> io::Error {
+    let Err(cause) = std::fs::File::options().read(true).write(true).open("/dev/fuse") else { return error };
+    let remedy = match cause.kind() {
+        io::ErrorKind::NotFound => "load the module with `modprobe fuse`",
+        io::ErrorKind::PermissionDenied => "run as root, or allow all users with `chmod 666 /dev/fuse`",
+        _ => return error,
+    };
+    let container = "a container needs `--device /dev/fuse --cap-add SYS_ADMIN`";
+    io::Error::new(cause.kind(), format!("cannot open /dev/fuse: {cause}; {remedy}; {container}"))
 }
 
 fn config(volume: &Volume, threads: usize) -> fuser::Config {

@@ -95,14 +95,14 @@ impl Launcher {
     ) -> io::Result<Exit> {
         *self.injector.lock() = injector.map(Arc::downgrade).unwrap_or_default();
         let reaper = if injector.is_some() { &self.filtered } else { &self.plain };
-        let group = reaper.spawn(command, streams).map_err(|error| {
+        if let Some(injector) = injector {
+            injector.watch(reaper.id());
+        }
+        reaper.spawn(command, streams).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot start {}: {error}", command.get_program().display()))
         })?;
 
-        let watch = |group| injector.into_iter().for_each(|injector| injector.watch(group));
-        watch(Some(group));
         let status = wait(reaper, timeout, stop);
-        watch(None);
         reaper.kill_all()?;
 
         let Some(status) = status? else { return Ok(Exit::TimedOut(timeout)) };

@@ -1,20 +1,20 @@
 //! Numbers a workload's filesystem calls, and injects one fault at the chosen call.
 
 use std::collections::{HashMap, HashSet};
-use std::fs::File;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process};
 
+use super::output::Output;
 use super::point::{Fault, Observed, Point, SystemCall, adds_name};
 use crate::durability::Model;
 use crate::fault::{Aftermath, Call, Effect, ErrorNumber, Operation, Subject, When};
+use crate::fuse::Kernel;
 use crate::mount::watchdog;
 use crate::quota::Limits;
 use crate::trace::{Observer, Traced};
-use crate::volume::Volume;
 
 const EIO: Effect = Effect::Errno(ErrorNumber(Errno::IO));
 const ENOSPC: Effect = Effect::Errno(ErrorNumber(Errno::NOSPC));
@@ -23,8 +23,8 @@ const ENOSPC: Effect = Effect::Errno(ErrorNumber(Errno::NOSPC));
 pub(super) struct Injector {
     point: Option<Point>,
     model: Model,
-    volume: Arc<Volume>,
-    output: File,
+    kernel: Kernel,
+    pub(super) output: Arc<Output>,
     state: Mutex<State>,
 }
 
@@ -36,9 +36,10 @@ struct State {
     returning_limits: Option<Limits>,
     /// Whether the disk becomes full when the call that got the fault has completed.
     fills_after_hit: bool,
-    /// The workload's process group, which a simulated power loss kills. It is set only while the workload's command
-    /// is running.
-    group: Option<Pid>,
+    /// The process whose descendants a simulated power loss kills. A function has none.
+    reaper: Option<u32>,
+    /// Whether mappings are being written back for `sync(2)` or `syncfs(2)`.
+    is_syncing_all: bool,
     /// The files that each process has written since their last sync or close.
     unflushed: HashSet<(String, u32)>,
     /// For each thread, the number of writes that it had completed at its last write request.
@@ -69,16 +70,13 @@ impl History {
 }
 
 impl Injector {
-    pub(super) fn new(point: Option<Point>, model: Model, volume: Arc<Volume>, output: File) -> Self {
-        Self { point, model, volume, output, state: Mutex::default() }
+    pub(super) fn new(point: Option<Point>, model: Model, kernel: Kernel, output: Arc<Output>) -> Self {
+        Self { point, model, kernel, output, state: Mutex::default() }
     }
 
-    /// Sets the process group to kill on a simulated power loss. Kills it immediately if the power loss has already
-    /// happened.
-    pub(super) fn watch(&self, group: Option<Pid>) {
-        let mut state = self.state.lock();
-        state.group = group;
-        state.kill_if_off();
+    /// Sets the process whose descendants to kill on a simulated power loss.
+    pub(super) fn watch(&self, reaper: u32) {
+        self.state.lock().reaper = Some(reaper);
     }
 
     pub(super) fn take_history(&self) -> History {
@@ -87,6 +85,10 @@ impl Injector {
 
     /// Handles an intercepted `sync(2)` or `syncfs(2)`. A power loss may be injected before the call takes effect.
     pub(super) fn sync_all(&self, process: u32) {
+        self.state.lock().is_syncing_all = true;
+        self.kernel.write_back();
+        self.state.lock().is_syncing_all = false;
+
         let traced = Traced {
             number: 0,
             time_us: 0,
@@ -103,8 +105,9 @@ impl Injector {
         let call = Observed {
             traced,
             file_bytes: 0,
-            output_bytes: self.output_bytes(),
+            output_bytes: self.output.bytes(),
             is_sync_of_all: true,
+            is_for_sync_of_all: false,
             new_blocks: Vec::new(),
             system_call: None,
             is_paging: false,
@@ -114,13 +117,9 @@ impl Injector {
         let is_refused = state.is_off || !self.observe(call, &mut state).is_empty();
         state.unflushed.clear();
         drop(state);
-        if !is_refused && let Err(error) = self.volume.sync_all() {
+        if !is_refused && let Err(error) = self.kernel.volume().sync_all() {
             tracing::warn!(%error, "cannot sync the disk");
         }
-    }
-
-    fn output_bytes(&self) -> u64 {
-        self.output.metadata().map_or(0, |output| output.len())
     }
 
     /// Identifies the system call that has made a write request. FUSE does not tell, and the kernel splits a `writev`
@@ -159,9 +158,11 @@ impl Injector {
 
     fn inject(&self, fault: Fault, call: &Observed, state: &mut State) -> Vec<Effect> {
         state.is_off = matches!(fault, Fault::PowerLoss | Fault::TornWrite);
-        state.kill_if_off();
+        if state.is_off {
+            state.kill_workload();
+        }
         if fault == Fault::SpaceReturns {
-            state.returning_limits = Some(self.volume.limits());
+            state.returning_limits = Some(self.kernel.volume().limits());
         }
         match (fault, call.short_length()) {
             (Fault::ShortWrite | Fault::SpaceReturns, Some(length)) => {
@@ -169,7 +170,7 @@ impl Injector {
                 vec![Effect::ShortBytes(length)]
             }
             (Fault::Full | Fault::ShortWrite | Fault::SpaceReturns, _) => {
-                self.volume.leave_no_space();
+                self.kernel.volume().leave_no_space();
                 if adds_name(call.traced.operation) { vec![ENOSPC] } else { Vec::new() }
             }
             (Fault::Close, _) => vec![Effect::FailedSync(Aftermath::Dropped)],
@@ -177,9 +178,11 @@ impl Injector {
                 vec![Effect::FailedSync(Aftermath::Clean)]
             }
             (Fault::FsyncFull, _) => vec![Effect::FailedSync(Aftermath::Clean), Effect::Full],
+            // The stores were made before the power loss.
+            (Fault::PowerLoss, _) if call.is_paging => Vec::new(),
             // No power loss falls between such a write and its sync, so only this one can lose some of its blocks.
             (Fault::PowerLoss, _) if call.is_synchronous && call.blocks().nth(1).is_some() => {
-                self.volume.interrupt_write();
+                self.kernel.volume().interrupt_write();
                 Vec::new()
             }
             (Fault::Eio | Fault::Fsync | Fault::PowerLoss, _) => vec![EIO],
@@ -194,17 +197,23 @@ impl State {
     fn follow_writes(&mut self, Traced { operation, path, process, .. }: &Traced) -> bool {
         match operation {
             Operation::Flush => return self.unflushed.remove(&(path.clone(), *process)),
-            Operation::Write => drop(self.unflushed.insert((path.clone(), *process))),
+            Operation::Write | Operation::CopyFileRange => {
+                self.unflushed.insert((path.clone(), *process));
+            }
             Operation::Fsync | Operation::Fdatasync => self.unflushed.retain(|(written, _)| written != path),
             _ => {}
         }
         true
     }
 
-    fn kill_if_off(&self) {
-        if let Some(group) = self.group.filter(|_| self.is_off) {
-            // Ignore errors, because the process group may already have exited.
-            let _ = kill_process_group(group, Signal::KILL);
+    /// Kills daemons too, because a store through a mapping cannot be refused.
+    fn kill_workload(&self) {
+        let Some(reaper) = self.reaper else { return };
+        for id in
+            crate::process::descendants(reaper).into_iter().filter_map(|id| Pid::from_raw(id.cast_signed()))
+        {
+            // Ignore errors, because the process may already have exited.
+            let _ = kill_process(id, Signal::KILL);
         }
     }
 }
@@ -225,6 +234,7 @@ impl Observer for Injector {
         let file = if changes_data { subject.file() } else { None };
         let new_blocks =
             if changes_data { subject.new_blocks(operation.offset, operation.length) } else { Vec::new() };
+        let is_writeback = operation.operation == Operation::Write && subject.is_paging();
         let is_direct_write = operation.operation == Operation::Write && !subject.is_paging();
         let system_call = if is_direct_write { self.system_call(subject) } else { None };
         let mut state = self.state.lock();
@@ -232,14 +242,16 @@ impl Observer for Injector {
             return Vec::new();
         }
         if state.is_off {
-            return vec![(EIO, When::Before)];
+            // A writeback holds stores that were made before the processes were killed. They count as unsynced.
+            return if is_writeback { Vec::new() } else { vec![(EIO, When::Before)] };
         }
 
         let call = Observed {
             traced: operation.clone(),
             file_bytes: file.map_or(0, |(_, bytes)| bytes),
-            output_bytes: self.output_bytes(),
+            output_bytes: self.output.bytes(),
             is_sync_of_all: false,
+            is_for_sync_of_all: is_writeback && state.is_syncing_all,
             new_blocks,
             system_call,
             is_paging: subject.is_paging(),
@@ -254,12 +266,12 @@ impl Observer for Injector {
         let index = operation.number.checked_sub(1).and_then(|index| usize::try_from(index).ok());
         let mut state = self.state.lock();
         if index == state.history.hit && std::mem::take(&mut state.fills_after_hit) {
-            self.volume.leave_no_space();
+            self.kernel.volume().leave_no_space();
         }
         if operation.error.as_deref() == Some("ENOSPC")
             && let Some(limits) = state.returning_limits.take()
         {
-            self.volume.give_space_back(limits);
+            self.kernel.volume().give_space_back(limits);
         }
         if let Some(call) = index.and_then(|index| state.history.calls.get_mut(index)) {
             call.traced = operation;

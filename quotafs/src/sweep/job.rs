@@ -16,16 +16,17 @@ use std::time::Duration;
 
 use super::child::{Exit, Launcher};
 use super::injector::{History, Injector};
+use super::output::{Output, collect_during};
 use super::step::{Action, Context};
 use super::{Error, Fault, Point, Step, Sweep, tree};
 use crate::command_disk::CommandDisk;
 use crate::control::socket_of;
 use crate::durability::{CrashState, Loss, MixedFile, Snapshot, Survives, Survivors};
 use crate::fault::{Faults, Operation};
-use crate::volume::Volume;
+use crate::volume::{Numbers, Volume};
 
-/// The number of runs after which the disk is remounted. The volume assigns new inode numbers at each simulated crash
-/// or reload, up to twice per run. The numbers repeat after 256 such changes, and could then collide with inodes that
+/// The number of runs after which the disk is remounted. The volume assigns new node IDs at each simulated crash
+/// or reload, up to twice per run. The IDs repeat after 256 such changes, and could then collide with inodes that
 /// the kernel still remembers.
 const RUNS_PER_MOUNT: usize = 100;
 /// The number of trailing bytes of a command's output to include in reports.
@@ -46,6 +47,9 @@ pub(super) struct Job<'a> {
     home: PathBuf,
     disk: Option<CommandDisk>,
     runs: usize,
+    /// The inode numbers of the setup's result, and of the disk that [`keep_disk`](Self::keep_disk) has saved.
+    initial_numbers: Numbers,
+    kept_numbers: Numbers,
     pub(super) timeout: Duration,
     /// Whether to rerun the workload before each check. This is needed if the check consumes state that the workload
     /// leaves outside the mount.
@@ -59,6 +63,7 @@ pub(super) struct Job<'a> {
 #[derive(Debug)]
 pub(super) struct Crash {
     pub(super) snapshot: Snapshot,
+    numbers: Numbers,
     /// Whether this is a second power loss, injected while the check was recovering from the first.
     pub(super) is_in_recovery: bool,
     _directory: tempfile::TempDir,
@@ -118,6 +123,8 @@ impl<'a> Job<'a> {
             home,
             disk: None,
             runs: 0,
+            initial_numbers: Numbers::default(),
+            kept_numbers: Numbers::default(),
             timeout,
             repeats_workload: false,
             has_checked_since_workload: false,
@@ -126,13 +133,13 @@ impl<'a> Job<'a> {
         job.mount()?;
 
         if let Some(setup) = &sweep.setup {
-            let output = job.create(OUTPUT)?;
+            let output = job.output(OUTPUT)?;
             let exit = job.execute(setup, None, (&output, &output), |_| None, None)?;
             if exit != Exit::SUCCESS {
                 return Err(Error::Setup { exit: exit.to_string(), output: job.tail(OUTPUT) });
             }
         }
-        tree::copy(&job.home.join("backing"), &job.home.join("initial"))?;
+        job.initial_numbers = job.copy_disk(&job.home.join("initial"))?;
         Ok(job)
     }
 
@@ -163,6 +170,10 @@ impl<'a> Job<'a> {
             file.set_len(0)?;
         }
         Ok(file)
+    }
+
+    fn output(&self, name: &str) -> io::Result<Arc<Output>> {
+        Ok(Arc::new(Output::new(self.create(name)?)?))
     }
 
     pub(super) fn tail(&self, name: &str) -> String {
@@ -203,8 +214,8 @@ impl<'a> Job<'a> {
 
     /// Reruns the check on the disk saved from the fault-free run, and returns whether it passes again.
     pub(super) fn is_check_repeatable(&mut self) -> Result<bool, Error> {
-        let kept = self.path(DISK);
-        self.load(|backing| tree::copy(&kept, backing))?;
+        let (kept, numbers) = (self.path(DISK), self.kept_numbers.clone());
+        self.load(|backing| Ok(numbers.of_copies(&tree::copy(&kept, backing)?)))?;
         Ok(self.check(None, Exit::SUCCESS, None)? == Exit::SUCCESS)
     }
 
@@ -219,8 +230,11 @@ impl<'a> Job<'a> {
 
     pub(super) fn take_crash(&self, is_in_recovery: bool) -> io::Result<Crash> {
         let directory = tempfile::Builder::new().prefix("crash-").tempdir_in(&self.home)?;
-        let snapshot = self.disk()?.mount.volume().take_snapshot(directory.path())?;
-        Ok(Crash { snapshot, is_in_recovery, _directory: directory })
+        let mount = &self.disk()?.mount;
+        // A function can leave a mapping behind.
+        mount.kernel().write_back();
+        let snapshot = mount.volume().take_snapshot(directory.path())?;
+        Ok(Crash { snapshot, numbers: mount.volume().numbers(), is_in_recovery, _directory: directory })
     }
 
     /// Runs the check on a crash state. If `cut` is set, injects a second power loss at that point of the check.
@@ -240,7 +254,7 @@ impl<'a> Job<'a> {
                 self.create(name)?.write_all(&trial.output)?;
             }
         }
-        self.load(|backing| crash.snapshot.make(lost, backing))?;
+        self.load(|backing| Ok(crash.numbers.of_copies(&crash.snapshot.make(lost, backing)?)))?;
 
         let is_observed = self.sweep.interrupts_recovery && !crash.is_in_recovery;
         let injector = is_observed.then(|| self.injector(cut, CHECK_OUTPUT)).transpose()?;
@@ -251,16 +265,24 @@ impl<'a> Job<'a> {
     /// Saves a crash state as the run's `disk` artifact, which shows the disk before the check ran.
     pub(super) fn keep_state(&self, crash: &Crash, lost: &CrashState) -> io::Result<()> {
         tree::empty(&self.path(DISK))?;
-        crash.snapshot.make(lost, &self.path(DISK))
+        crash.snapshot.make(lost, &self.path(DISK)).map(drop)
     }
 
-    fn keep_disk(&self) -> io::Result<()> {
+    fn keep_disk(&mut self) -> io::Result<()> {
         tree::empty(&self.path(DISK))?;
-        tree::copy(&self.home.join("backing"), &self.path(DISK))
+        self.kept_numbers = self.copy_disk(&self.path(DISK))?;
+        Ok(())
     }
 
-    /// Replaces the disk's contents: empties the backing directory, then calls `fill` to populate it.
-    fn load(&mut self, fill: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), Error> {
+    /// Copies the disk's contents, and returns the inode numbers of the copy.
+    fn copy_disk(&self, to: &Path) -> io::Result<Numbers> {
+        let copies = tree::copy(&self.home.join("backing"), to)?;
+        Ok(self.disk()?.mount.volume().numbers().of_copies(&copies))
+    }
+
+    /// Replaces the disk's contents: empties the backing directory, then calls `fill` to populate it and to give its
+    /// inode numbers.
+    fn load(&mut self, fill: impl FnOnce(&Path) -> io::Result<Numbers>) -> Result<(), Error> {
         self.runs += 1;
         if self.runs.is_multiple_of(RUNS_PER_MOUNT) {
             self.mount()?;
@@ -273,22 +295,21 @@ impl<'a> Job<'a> {
     }
 
     fn injector(&self, point: Option<Point>, output: &str) -> io::Result<Arc<Injector>> {
-        let volume = self.disk()?.mount.volume().clone();
-        Ok(Arc::new(Injector::new(point, self.sweep.model, volume, self.create(output)?)))
+        let kernel = self.disk()?.mount.kernel().clone();
+        Ok(Arc::new(Injector::new(point, self.sweep.model, kernel, self.output(output)?)))
     }
 
     fn run_workload(&mut self, point: Option<Point>) -> Result<Trial, Error> {
-        let initial = self.home.join("initial");
-        self.load(|backing| tree::copy(&initial, backing))?;
+        let (initial, numbers) = (self.home.join("initial"), self.initial_numbers.clone());
+        self.load(|backing| Ok(numbers.of_copies(&tree::copy(&initial, backing)?)))?;
         self.has_checked_since_workload = false;
         self.create(CHECK_OUTPUT)?;
 
-        let output = self.create(OUTPUT)?;
-        let errors = self.create(ERRORS)?;
+        let errors = self.output(ERRORS)?;
         let injector = self.injector(point, OUTPUT)?;
+        let output = &*injector.output;
         let input = |_: &mut Command| self.sweep.input.clone();
-        let workload =
-            self.execute(&self.sweep.workload, None, (&output, &errors), input, Some(&injector))?;
+        let workload = self.execute(&self.sweep.workload, None, (output, &errors), input, Some(&injector))?;
 
         let history = injector.take_history();
         let before_fault = history.hit().map_or(u64::MAX, |call| call.output_bytes);
@@ -296,13 +317,13 @@ impl<'a> Job<'a> {
         io::copy(&mut io::Read::take(File::open(self.path(OUTPUT))?, before_fault), &mut before)?;
         self.create(OUTPUT_BEFORE_FAULT)?.write_all(&before)?;
         if point.is_some_and(|point| matches!(point.fault(), Fault::PowerLoss | Fault::TornWrite)) {
-            output.set_len(before.len() as u64)?;
+            output.file().set_len(before.len() as u64)?;
         }
         Ok(Trial {
             history,
             workload,
             output: before,
-            output_bytes: output.metadata()?.len(),
+            output_bytes: output.bytes(),
             lost: Loss::default(),
             mixed: Vec::new(),
             recovery: None,
@@ -316,7 +337,10 @@ impl<'a> Job<'a> {
         workload: Exit,
         injector: Option<&Arc<Injector>>,
     ) -> io::Result<Exit> {
-        let output = self.create(CHECK_OUTPUT)?;
+        let output = match injector {
+            Some(injector) => injector.output.clone(),
+            None => self.output(CHECK_OUTPUT)?,
+        };
         let describe = |command: &mut Command| {
             self.describe_run(command, point, workload);
             Some(self.path(OUTPUT))
@@ -341,7 +365,7 @@ impl<'a> Job<'a> {
         &self,
         step: &Step,
         point: Option<Point>,
-        (output, mut errors): (&File, &File),
+        (output, errors): (&Output, &Output),
         prepare: impl FnOnce(&mut Command) -> Option<PathBuf>,
         injector: Option<&Arc<Injector>>,
     ) -> io::Result<Exit> {
@@ -350,7 +374,8 @@ impl<'a> Job<'a> {
         let _subscription = injector.map(|injector| disk.mount.kernel().observers.add(injector.clone()));
 
         if let Action::Function(function) = &step.0 {
-            let context = Context { directory, printed: output, workload_output: &self.path(OUTPUT), point };
+            let context =
+                Context { directory, printed: output.file(), workload_output: &self.path(OUTPUT), point };
             let error = match catch_unwind(AssertUnwindSafe(|| function(&context))) {
                 Ok(Ok(())) => return Ok(Exit::SUCCESS),
                 Ok(Err(error)) => error.to_string(),
@@ -359,7 +384,7 @@ impl<'a> Job<'a> {
                     format!("panicked: {}", message.or(panic.downcast_ref().copied()).unwrap_or_default())
                 }
             };
-            return writeln!(errors, "{error}").map(|()| Exit::Code(1));
+            return writeln!(errors.file(), "{error}").map(|()| Exit::Code(1));
         }
 
         let words = step.words().unwrap_or_default();
@@ -376,8 +401,11 @@ impl<'a> Job<'a> {
         disk.export(directory, &mut command);
         let input = File::open(prepare(&mut command).unwrap_or_else(|| "/dev/null".into()))?;
 
-        let streams = [&input, output, errors].map(File::as_fd);
-        self.launcher()?.run(&command, streams, injector, self.timeout, &self.sweep.stop)
+        let launcher = self.launcher()?;
+        let streams = [input.as_fd(), output.pipe(), errors.pipe()];
+        collect_during([output, errors], || {
+            launcher.run(&command, streams, injector, self.timeout, &self.sweep.stop)
+        })
     }
 
     fn launcher(&self) -> io::Result<&Launcher> {
@@ -405,7 +433,7 @@ impl<'a> Job<'a> {
             }
         }
         trace.flush()?;
-        tree::copy(&self.home.join("run"), to)
+        tree::copy(&self.home.join("run"), to).map(drop)
     }
 }
 

@@ -31,7 +31,7 @@ impl Report {
             }
         }
         if self.interrupted || self.is_inconclusive() {
-            let message = if self.interrupted { "interrupted" } else { "no call got its fault" };
+            let message = if self.interrupted { "interrupted" } else { "most points were not reached" };
             suite.add("quotafs", "sweep", None, Verdict::Error(message));
         }
         suite.to_xml(self.seconds, &[self.warnings.as_slice(), &self.notes].concat().join("\n"))

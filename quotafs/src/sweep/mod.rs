@@ -24,8 +24,10 @@ mod child;
 mod explore;
 mod failures;
 mod injector;
+mod input;
 mod job;
 mod junit;
+mod output;
 mod point;
 mod reaper;
 mod reaper_process;
@@ -38,7 +40,7 @@ mod step;
 mod tears;
 mod tree;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -177,7 +179,7 @@ impl Sweep {
         Self { setup: Some(setup), ..self }
     }
 
-    /// The file that a workload command gets as its standard input.
+    /// The file that a workload command gets as its standard input. A pipe is read once, and kept for all runs.
     pub fn input(self, file: impl Into<PathBuf>) -> Self {
         Self { input: Some(file.into()), ..self }
     }
@@ -254,16 +256,16 @@ impl Sweep {
     /// Runs the sweep. Failed checks are listed in the report rather than returned as an error.
     pub fn run(&self) -> Result<Report, Error> {
         self.limits.check()?;
-        let named =
-            |path: &PathBuf, error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
-        if let Some(input) = &self.input {
-            std::fs::File::open(input).map_err(|error| named(input, error))?;
-        }
         if let Some(directory) = &self.save_to {
-            std::fs::create_dir_all(directory).map_err(|error| named(directory, error))?;
+            std::fs::create_dir_all(directory).map_err(|error| named(directory, &error))?;
         }
         runner::run(self)
     }
+}
+
+/// Adds the path to an error's message.
+fn named(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::other(format!("{}: {error}", path.display()))
 }
 
 impl fmt::Debug for Sweep {

@@ -75,7 +75,8 @@ impl Fault {
             Self::PowerLoss => operation.changes() || operation.is_sync(),
             _ if call.is_sync_of_all => false,
             Self::Full => matches!(operation, Write | CopyFileRange | Fallocate) || adds_name(operation),
-            Self::Eio => true,
+            // `sync(2)` could not report the error.
+            Self::Eio => !call.is_for_sync_of_all,
             Self::Fsync => operation.is_sync(),
             Self::TornWrite => call.torn_length(model).is_some(),
             Self::ShortWrite => call.short_length().is_some(),
@@ -116,6 +117,8 @@ pub(super) struct Observed {
     pub(super) output_bytes: u64,
     /// Whether the call is `sync(2)` or `syncfs(2)`. Traces show both as a directory sync with the path `*`.
     pub(super) is_sync_of_all: bool,
+    /// Whether the call is the writeback of a mapping for one of those.
+    pub(super) is_for_sync_of_all: bool,
     /// The blocks that the call allocates, in order.
     pub(super) new_blocks: Vec<Range<u64>>,
     /// The system call that a write is a part of, if that is known.
@@ -158,7 +161,7 @@ impl Observed {
     /// Whether this call and `earlier` are parts of one write, which the kernel has split.
     pub(super) fn continues(&self, earlier: &Self) -> bool {
         let (this, other) = (&self.traced, &earlier.traced);
-        let is_adjacent = matches!(this.operation, Operation::Write | Operation::CopyFileRange)
+        let is_adjacent = this.operation.writes_data()
             && (this.operation, this.process, &this.path) == (other.operation, other.process, &other.path)
             && this.offset == earlier.end();
         if !is_adjacent {
@@ -175,8 +178,8 @@ impl Observed {
     /// of the blocks that it would allocate. Returns `None` unless the call is a write that needs at least two new
     /// blocks.
     pub(super) fn short_length(&self) -> Option<u64> {
-        let Traced { operation: Operation::Write, offset, .. } = self.traced else { return None };
-        if self.is_paging {
+        let Traced { operation, offset, .. } = self.traced;
+        if !operation.writes_data() || self.is_paging {
             return None;
         }
         let mut new_blocks = self.new_blocks.iter().cloned().flatten();
@@ -190,7 +193,10 @@ impl Observed {
     /// Returns how many bytes of this write reach the disk if a power loss tears it. An overwrite is cut at a sector
     /// boundary, but under the POSIX model an append can be cut at any byte.
     pub(super) fn torn_length(&self, model: Model) -> Option<u64> {
-        let Traced { operation: Operation::Write, offset, length, .. } = self.traced else { return None };
+        let Traced { operation, offset, length, .. } = self.traced;
+        if !operation.writes_data() {
+            return None;
+        }
         let middle = offset + length / 2;
         let end = offset + length;
         let is_append = model == Model::Posix && middle > self.file_bytes;

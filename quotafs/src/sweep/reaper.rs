@@ -53,10 +53,10 @@ impl Reaper {
         Ok((Self { process: command.spawn()?, socket }, prepared))
     }
 
-    /// Starts `command` in a new process group, and returns its PID. Only the command's program, arguments,
+    /// Starts `command` in a new process group. Only the command's program, arguments,
     /// environment and working directory are used. Call [`kill_all`](Self::kill_all) before spawning the next
     /// command.
-    pub(super) fn spawn(&self, command: &Command, streams: Streams<'_>) -> io::Result<Pid> {
+    pub(super) fn spawn(&self, command: &Command, streams: Streams<'_>) -> io::Result<()> {
         match self.request(&[], command, streams) {
             // As `execvp` does, let the shell run a script that has no `#!` line.
             Err(error) if error.raw_os_error() == Some(libc::ENOEXEC) => {
@@ -66,7 +66,7 @@ impl Reaper {
         }
     }
 
-    fn request(&self, prefix: &[&str], command: &Command, streams: Streams<'_>) -> io::Result<Pid> {
+    fn request(&self, prefix: &[&str], command: &Command, streams: Streams<'_>) -> io::Result<()> {
         let mut arguments: Vec<_> = prefix.iter().map(OsStr::new).collect();
         arguments.push(command.get_program());
         arguments.extend(command.get_args());
@@ -81,7 +81,12 @@ impl Reaper {
         (&self.socket).write_all(&strings)?;
 
         let report = self.read_report()?;
-        Pid::from_raw(report.max(0)).ok_or_else(|| io::Error::from_raw_os_error(-report))
+        if report > 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(-report)) }
+    }
+
+    /// The PID of the subreaper, whose descendants are the command's processes.
+    pub(super) fn id(&self) -> u32 {
+        self.process.id()
     }
 
     /// Waits for the command and returns its exit status, or `None` on timeout.

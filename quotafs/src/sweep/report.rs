@@ -97,13 +97,11 @@ impl Report {
         self.failures.is_empty() && !self.interrupted && !self.is_inconclusive()
     }
 
-    /// Whether the sweep passed vacuously because no fault was injected, for example if the workload does nothing
-    /// when it is rerun.
+    /// Whether nothing failed, but most calls did not get their fault, for example if the workload does nothing when it
+    /// is rerun.
     pub fn is_inconclusive(&self) -> bool {
-        let mut at_calls = self.points.iter().filter(|result| result.point.call().is_some()).peekable();
-        self.failures.is_empty()
-            && at_calls.peek().is_some()
-            && at_calls.all(|result| result.outcome == Outcome::NotReached)
+        let at_calls = self.points.iter().filter(|result| result.point.call().is_some()).count();
+        self.failures.is_empty() && 2 * self.count(Outcome::NotReached) > at_calls
     }
 
     pub(super) fn count(&self, outcome: Outcome) -> usize {
@@ -158,7 +156,7 @@ impl fmt::Display for Report {
 
         let verdict = match (self.interrupted, self.count(Outcome::Failed)) {
             (true, failed) => format!("INTERRUPTED, {failed} failed"),
-            (false, 0) if self.is_inconclusive() => "INCONCLUSIVE, no call got its fault".to_owned(),
+            (false, 0) if self.is_inconclusive() => "INCONCLUSIVE, most points were not reached".to_owned(),
             (false, 0) => "passed".to_owned(),
             (false, failed) => format!("FAILED at {failed}"),
         };
@@ -166,7 +164,7 @@ impl fmt::Display for Report {
         writeln!(
             formatter,
             "{} of {total_points} points ({runs} runs, {seconds:.1} s, model {model}, seed {seed}): {verdict}",
-            self.points.len()
+            self.points.len() - self.count(Outcome::NotReached)
         )
     }
 }

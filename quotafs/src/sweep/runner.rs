@@ -11,7 +11,7 @@ use super::explore::{Counts, Explorer, Verdicts};
 use super::failures::Failures;
 use super::job::{CHECK_OUTPUT, ERRORS, Job, OUTPUT, Trial};
 use super::recording::Recording;
-use super::{Error, Fault, Outcome, Point, PointResult, Progress, Report, Sweep, save, tree};
+use super::{Error, Fault, Outcome, Point, PointResult, Progress, Report, Sweep, input, named, save, tree};
 use crate::sync_calls;
 
 /// The default timeout for the setup and the fault-free run. Runs with a fault get `TIMEOUT_FACTOR` times the
@@ -47,6 +47,11 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
     let start = Instant::now();
     let directory = tempfile::Builder::new().prefix("quotafs-sweep-").tempdir()?;
     let work = std::fs::canonicalize(directory.path())?;
+    let copied_input = match &sweep.input {
+        Some(path) => input::copy_if_stream(path, &work).map_err(|error| named(path, &error))?,
+        None => None,
+    };
+    let sweep = &Sweep { input: copied_input.clone().or(sweep.input.clone()), ..sweep.clone() };
     let mut job = Job::start(sweep, &work, 0, sweep.timeout.unwrap_or(RECORDING_TIMEOUT))?;
     let setup_timeout = job.timeout;
     let (recording, mut warnings) = record(sweep, &mut job)?;
@@ -83,7 +88,7 @@ pub(super) fn run(sweep: &Sweep) -> Result<Report, Error> {
 
     let Results { mut points, counts, diverged, difference, .. } = runner.results.into_inner();
     points.sort_by_key(|result| result.point);
-    let failures = save::failures(sweep, runner.failures.merged())?;
+    let failures = save::failures(sweep, copied_input.as_deref(), runner.failures.merged())?;
     tree::empty(&work)?;
 
     let not_reached = points.iter().filter(|result| result.outcome == Outcome::NotReached).count();

@@ -6,12 +6,17 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use super::input::INPUT;
 use super::job::{DISK, TRACE};
 use super::{Failure, Point, Sweep, tree};
 
 /// Copies each failure's artifacts from the temporary work directory to a permanent one. Each comes with the point
-/// whose artifacts it has.
-pub(super) fn failures(sweep: &Sweep, failures: Vec<(Failure, Point)>) -> io::Result<Vec<Failure>> {
+/// whose artifacts it has. `copied_input` is the temporary copy of an input that cannot be read again.
+pub(super) fn failures(
+    sweep: &Sweep,
+    copied_input: Option<&Path>,
+    failures: Vec<(Failure, Point)>,
+) -> io::Result<Vec<Failure>> {
     if failures.is_empty() {
         return Ok(Vec::new());
     }
@@ -25,7 +30,11 @@ pub(super) fn failures(sweep: &Sweep, failures: Vec<(Failure, Point)>) -> io::Re
         *number += 1;
         let saved = free_name(&directory, point, *number)?;
         tree::copy(&failure.saved, &saved)?;
-        let replay = match command(sweep, point) {
+        let mut input = sweep.input.clone();
+        if let Some(copied) = copied_input {
+            fs::copy(copied, input.insert(saved.join(INPUT)))?;
+        }
+        let replay = match command(sweep, input, point) {
             Some(command) => write_script(&saved, command)?,
             None => format!(".replay(\"{point}\".parse()?)"),
         };
@@ -60,12 +69,12 @@ fn write_script(saved: &Path, command: String) -> io::Result<String> {
 
 /// Builds the command line that replays `point`. Returns `None` if the setup, workload or check is a Rust
 /// function.
-fn command(sweep: &Sweep, point: Point) -> Option<String> {
+fn command(sweep: &Sweep, input: Option<PathBuf>, point: Point) -> Option<String> {
     let setup = match &sweep.setup {
         Some(setup) => Some(setup.script()?),
         None => None,
     };
-    let input = sweep.input.as_ref().and_then(|input| std::path::absolute(input).ok());
+    let input = input.and_then(|input| std::path::absolute(input).ok());
     let options = [
         ("--replay", Some(point.to_string())),
         (

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::injector::History;
 use super::point::Observed;
 use crate::durability::{CrashState, Tear, WrittenBlocks};
-use crate::fault::{Operation, random};
+use crate::fault::random;
 
 /// The number of tears for the latest write. It is halved for a synchronous write in progress, which `torn-write` tears
 /// too, and again if the file has had a write of that length before.
@@ -32,9 +32,7 @@ pub(super) fn choose(
 ) -> Vec<Tear> {
     let interrupted = history.interrupted_write();
     let last_change = history.before_fault().iter().rfind(|call| call.has_changed_disk());
-    let latest = interrupted
-        .or(last_change)
-        .filter(|call| matches!(call.traced.operation, Operation::Write | Operation::CopyFileRange));
+    let latest = interrupted.or(last_change).filter(|call| call.traced.operation.writes_data());
     let mut count = LATEST_TEARS;
     if interrupted.is_some() {
         count /= 2;

@@ -10,45 +10,50 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat, open};
 
 use crate::durability::SavedAttributes;
-use crate::volume::{copy_limits, copy_sparse, read_limits, reopen_as_owner};
+use crate::volume::{Copied, copy_limits, copy_sparse, read_limits, reopen_as_owner};
 
 /// Copies a directory's content and attributes into an empty directory, preserving links, holes and directory quotas.
-pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    copy_directory(from, to, &mut HashMap::new())?;
-    Ok(SavedAttributes::of(&inode(from)?)?.restore(&inode(to)?)?)
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<Vec<Copied>> {
+    let mut made = Made::default();
+    copy_directory(from, to, &mut made)?;
+    SavedAttributes::of(&inode(from)?)?.restore(&inode(to)?)?;
+    Ok(made.copies)
 }
 
-fn copy_directory(from: &Path, to: &Path, linked: &mut HashMap<u64, PathBuf>) -> io::Result<()> {
+#[derive(Default)]
+struct Made {
+    /// The first copy of each inode that has several names.
+    linked: HashMap<u64, PathBuf>,
+    copies: Vec<Copied>,
+}
+
+fn copy_directory(from: &Path, to: &Path, made: &mut Made) -> io::Result<()> {
     copy_limits(read_limits(from).as_deref(), to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        copy_entry(&entry.path(), &entry.metadata()?, &to.join(entry.file_name()), linked)?;
+        copy_entry(&entry.path(), &entry.metadata()?, &to.join(entry.file_name()), made)?;
     }
     Ok(())
 }
 
-fn copy_entry(
-    from: &Path,
-    found: &Metadata,
-    to: &Path,
-    linked: &mut HashMap<u64, PathBuf>,
-) -> io::Result<()> {
+fn copy_entry(from: &Path, found: &Metadata, to: &Path, made: &mut Made) -> io::Result<()> {
     if !found.is_dir() && found.nlink() > 1 {
-        if let Some(first) = linked.get(&found.ino()) {
+        if let Some(first) = made.linked.get(&found.ino()) {
             return fs::hard_link(first, to);
         }
-        linked.insert(found.ino(), to.to_owned());
+        made.linked.insert(found.ino(), to.to_owned());
     }
     let source = inode(from)?;
     let attributes = SavedAttributes::of(&source)?;
     match FileType::from_raw_mode(found.mode()) {
-        FileType::Directory => fs::create_dir(to).and_then(|()| copy_directory(from, to, linked))?,
+        FileType::Directory => fs::create_dir(to).and_then(|()| copy_directory(from, to, made))?,
         FileType::RegularFile => {
             copy_sparse(&reopen_as_owner(&source, OFlags::RDONLY)?.into(), &File::create_new(to)?)?;
         }
         FileType::Symlink => symlink(fs::read_link(from)?, to)?,
         kind => mknodat(CWD, to, kind, Mode::RUSR | Mode::WUSR, found.rdev())?,
     }
+    made.copies.push(Copied { original: found.ino(), copy: fs::symlink_metadata(to)?.ino() });
     Ok(attributes.restore(&inode(to)?)?)
 }
 

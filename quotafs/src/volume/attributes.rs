@@ -10,28 +10,30 @@ use rustix::fs::{
 };
 
 use super::account::Account;
-use super::inode::by_descriptor;
+use super::inode::{Backing, by_descriptor};
 use super::{HandleId, InodeId, Result, Volume};
 use crate::quota::BLOCK_BYTES;
 
 /// An inode's attributes, as `stat(2)` returns them.
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes {
-    /// The inode number.
+    /// The FUSE node ID.
     pub id: InodeId,
-    /// The attributes from the backing filesystem.
+    /// The attributes from the backing filesystem, with the inode number that the mount reports.
     pub stat: Stat,
     /// The allocated bytes. For a regular file, they count against the quota.
     pub allocated_bytes: u64,
 }
 
 impl Attributes {
-    pub(super) fn new(id: InodeId, stat: &Stat, account: &Account) -> Self {
+    pub(super) fn new(backing: &Backing, id: InodeId, stat: &Stat, account: &Account) -> Self {
         let allocated_bytes = match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => account.charge.read().extents.blocks() * BLOCK_BYTES,
             _ => stat.st_blocks.unsigned_abs() * 512,
         };
-        Self { id, stat: *stat, allocated_bytes }
+        let mut stat = *stat;
+        stat.st_ino = backing.number(&stat);
+        Self { id, stat, allocated_bytes }
     }
 }
 
@@ -68,7 +70,7 @@ impl Volume {
     pub fn attributes(&self, id: InodeId) -> Result<Attributes> {
         let inode = self.inode(id)?;
         let stat = fstat(&*inode.descriptor(&self.backing)?)?;
-        Ok(Attributes::new(id, &stat, &inode.account))
+        Ok(Attributes::new(&self.backing, id, &stat, &inode.account))
     }
 
     /// Stats a directory entry on the backing filesystem, without incrementing its FUSE lookup count.

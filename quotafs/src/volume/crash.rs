@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use rustix::fs::{OFlags, syncfs};
 use rustix::io::Errno;
 
-use super::{HandleId, Inode, InodeId, OpenError, Result, Volume, data, measure, scan};
+use super::{HandleId, Inode, InodeId, Numbers, OpenError, Result, Volume, data, measure, scan};
 use crate::durability::{Loss, Snapshot, Survives, Survivors};
 use crate::fault::Aftermath;
 use crate::quota::Extents;
@@ -52,7 +52,8 @@ impl Volume {
         // Save the root directory's attributes, so that `restore` puts them back at the end. `restore` creates a
         // temporary directory in the root, which would otherwise leave the root's timestamps changed.
         self.before_attributes(&root)?;
-        record.restore(&*root.descriptor(&self.backing)?, survivors, &path)?;
+        let recreated = record.restore(&*root.descriptor(&self.backing)?, survivors, &path)?;
+        self.backing.numbers.write().replace_originals(&recreated);
         self.restart()?;
         Ok(loss)
     }
@@ -73,13 +74,19 @@ impl Volume {
         }
     }
 
-    /// Lets `replace` change the backing directory, and treats the result as durable. Invalidates open files.
-    pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
+    /// The inode numbers that the mount reports.
+    pub(crate) fn numbers(&self) -> Numbers {
+        self.backing.numbers.read().clone()
+    }
+
+    /// Lets `replace` change the backing directory and give its inode numbers, and treats the result as durable.
+    /// Invalidates open files.
+    pub(crate) fn reload(&self, replace: impl FnOnce() -> std::io::Result<Numbers>) -> std::io::Result<()> {
         let _quiesced = self.running.write();
         if let Some(record) = &self.record {
             record.clear();
         }
-        replace()?;
+        *self.backing.numbers.write() = replace()?;
         self.restart().map_err(std::io::Error::other)
     }
 
@@ -154,15 +161,6 @@ impl Volume {
         let Some(record) = &self.record else { return Ok(()) };
         self.before_attributes(inode)?;
         record.files.change(inode.id, extents, bytes, open)
-    }
-
-    /// Saves a file's last synced content before it is resized, so that a simulated power loss can restore it.
-    pub(super) fn before_resize(&self, inode: &Inode, extents: &Extents, size: u64) -> Result<()> {
-        self.before_change(inode, extents, size, u64::MAX)?;
-        if let Some(record) = &self.record {
-            record.files.resize(inode.id, size);
-        }
-        Ok(())
     }
 
     /// Saves an inode's durable attributes before they change. Writes and directory changes need this too,

@@ -130,7 +130,7 @@ impl Volume {
         if name.is_none() {
             self.accounts.unlink(id, &account, &self.tree);
         }
-        let attributes = Attributes::new(id, stat, &account);
+        let attributes = Attributes::new(&self.backing, id, stat, &account);
         let known = (id, FileType::RegularFile, account);
         let inode = self.inodes.remember(&self.backing, known, held, name.map(|name| (parent, name)));
         let synchronous = super::data::synchronous(flags);

@@ -21,8 +21,8 @@ use super::inode::by_descriptor;
 use super::{HandleId, InodeId, Result, Volume};
 use crate::quota::{BLOCK_BYTES, Extents, Grant, QuotaId, Tree, blocks_of, blocks_within};
 
-/// The chunk size in which `copy_file_range` reads and writes data.
-const COPY_BYTES: usize = 1 << 20;
+/// The most that one `copy_file_range` copies.
+pub(crate) const COPY_BYTES: usize = 1 << 20;
 
 /// The flags with which the backing file is opened.
 ///
@@ -118,13 +118,24 @@ impl Volume {
     /// Writes at `offset` and returns the byte count, which is short if the quota or the disk fills up.
     pub fn write(&self, handle: HandleId, offset: u64, data: &[u8], privileged: bool) -> Result<usize> {
         let handle = self.handles.get(handle)?;
+        self.charge_and_write(&handle, handle.synchronous, offset, data, privileged)
+    }
+
+    fn charge_and_write(
+        &self,
+        handle: &Handle,
+        synchronous: Synchronous,
+        offset: u64,
+        data: &[u8],
+        privileged: bool,
+    ) -> Result<usize> {
         let blocks = blocks_of(offset, data.len() as u64);
         let charge = handle.inode.account.charge.upgradable_read();
         let missing: u64 = charge.extents.missing(blocks.clone()).map(|gap| gap.end - gap.start).sum();
         let _copies = self.charge_copies(charge.quota, blocks.end - blocks.start - missing, privileged)?;
         if missing == 0 {
             let charge = RwLockUpgradableReadGuard::downgrade(charge);
-            return self.write_to(&handle, &charge.extents, offset, data);
+            return self.write_to(handle, synchronous, &charge.extents, offset, data);
         }
 
         let mut charge = RwLockUpgradableReadGuard::upgrade(charge);
@@ -138,14 +149,14 @@ impl Volume {
             }
         };
 
-        let written = self.write_to(&handle, &charge.extents, offset, data);
+        let written = self.write_to(handle, synchronous, &charge.extents, offset, data);
         let length = *written.as_ref().unwrap_or(&0) as u64;
         let added = charge.extents.insert(blocks_of(offset, length));
         self.tree.release_blocks(charge.quota, charged - added);
         written
     }
 
-    /// Like [`write`](Self::write), for pages that were changed through a mapping.
+    /// Like [`write`](Self::write), for pages that were changed through a mapping. `O_SYNC` does not apply to them.
     pub(crate) fn write_back(
         &self,
         handle: HandleId,
@@ -153,20 +164,21 @@ impl Volume {
         data: &[u8],
         privileged: bool,
     ) -> Result<usize> {
+        let handle = self.handles.get(handle)?;
         if !self.is_filled.load(Ordering::Acquire) {
             // The kernel takes a short writeback for a complete one, so go on until the error.
             let mut written = 0;
             while let Some(rest) = data.get(written..).filter(|rest| !rest.is_empty()) {
-                match self.write(handle, offset + written as u64, rest, privileged)? {
+                let position = offset + written as u64;
+                match self.charge_and_write(&handle, Synchronous::Nothing, position, rest, privileged)? {
                     0 => return Err(Errno::IO),
                     bytes => written += bytes,
                 }
             }
             return Ok(written);
         }
-        let handle = self.handles.get(handle)?;
         let mut charge = handle.inode.account.charge.write();
-        let written = self.write_to(&handle, &charge.extents, offset, data)?;
+        let written = self.write_to(&handle, Synchronous::Nothing, &charge.extents, offset, data)?;
         let added = charge.extents.insert(blocks_of(offset, written as u64));
         self.tree.adopt(charge.quota, added, 0);
         Ok(written)
@@ -187,11 +199,23 @@ impl Volume {
         }
     }
 
-    fn write_to(&self, handle: &Handle, extents: &Extents, offset: u64, data: &[u8]) -> Result<usize> {
+    fn write_to(
+        &self,
+        handle: &Handle,
+        synchronous: Synchronous,
+        extents: &Extents,
+        offset: u64,
+        data: &[u8],
+    ) -> Result<usize> {
         self.before_change(&handle.inode, extents, offset, data.len() as u64)?;
+        if let Some(record) = &self.record {
+            record.files.write(handle.inode.id, extents, offset..offset + data.len() as u64)?;
+        }
         let written = pwrite(&handle.file, data, offset)?;
-        if let Some(record) = self.record.as_ref().filter(|_| handle.synchronous != Synchronous::Nothing) {
-            let data_only = handle.synchronous == Synchronous::Data;
+        if let Some(record) = &self.record
+            && synchronous != Synchronous::Nothing
+        {
+            let data_only = synchronous == Synchronous::Data;
             record.sync_range(handle.inode.id, offset..offset + written as u64, data_only)?;
         }
         Ok(written)
@@ -247,9 +271,12 @@ impl Volume {
         };
         let file = handle.as_ref().map(|handle| &handle.file).or(reopened.as_ref()).ok_or(Errno::BADF)?;
         let mut charge = inode.account.charge.write();
-        self.before_resize(&inode, &charge.extents, size)?;
+        self.before_change(&inode, &charge.extents, size, u64::MAX)?;
         let grows = size > fstat(file)?.st_size.unsigned_abs();
         ftruncate(file, size)?;
+        if let Some(record) = &self.record {
+            record.files.resize(id, size);
+        }
         if !grows {
             self.free(&mut charge, size.div_ceil(BLOCK_BYTES)..u64::MAX);
         }
@@ -295,6 +322,11 @@ impl Volume {
             return Err(error);
         }
         charge.extents.insert(blocks);
+        if let Some(record) = &self.record
+            && !mode.contains(FallocateFlags::KEEP_SIZE)
+        {
+            record.files.extend(handle.inode.id, offset + length);
+        }
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use super::{HandleId, InodeId, Result, Volume};
 pub struct DirectoryEntry<'a> {
     /// The name.
     pub name: &'a OsStr,
-    /// Its inode's number on the backing filesystem.
+    /// Its inode's number.
     pub number: u64,
     /// Its type.
     pub kind: FileType,
@@ -47,9 +47,10 @@ impl Volume {
         let mut entries = RawDir::new(&handle.file, buffer.spare_capacity_mut());
         while let Some(entry) = entries.next() {
             let entry = entry?;
+            let number = self.backing.numbers.read().reported(entry.ino());
             let entry = DirectoryEntry {
                 name: OsStr::from_bytes(entry.file_name().to_bytes()),
-                number: entry.ino(),
+                number,
                 kind: entry.file_type(),
                 next: entry.next_entry_cookie(),
             };

@@ -17,9 +17,10 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use rustix::fs::{FileType, Mode, OFlags, Stat, fstat, openat};
 use rustix::io::Errno;
 
+use super::Numbers;
 use super::account::Account;
 
-/// An inode number, used both as the FUSE node ID and as `st_ino`.
+/// A FUSE node ID. It equals `st_ino` until a simulated power loss, which changes only the ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InodeId(pub u64);
 
@@ -122,9 +123,10 @@ impl Inode {
 pub(super) struct Backing {
     root: (u64, u64),
     mounted_below: Mutex<Vec<u64>>,
-    /// The number of simulated crashes, which is mixed into inode numbers. The kernel still sends FUSE forget
-    /// requests for inodes from before a crash, so their numbers must not be reused.
+    /// The number of simulated crashes, which is mixed into node IDs. The kernel still sends FUSE forget
+    /// requests for inodes from before a crash, so their IDs must not be reused.
     crashes: AtomicU64,
+    pub(super) numbers: RwLock<Numbers>,
     descriptors: AtomicUsize,
 }
 
@@ -134,6 +136,7 @@ impl Backing {
             root: (root.st_dev, root.st_ino),
             mounted_below: Mutex::default(),
             crashes: AtomicU64::new(0),
+            numbers: RwLock::default(),
             descriptors: AtomicUsize::new(0),
         }
     }
@@ -142,13 +145,23 @@ impl Backing {
         self.crashes.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Maps a backing inode to its inode number in the mount. Inodes of filesystems mounted below the backing
-    /// directory get distinct high bits, to avoid collisions.
+    /// The node ID of a backing inode.
     pub(super) fn id(&self, stat: &Stat) -> InodeId {
+        self.id_after(self.crashes.load(Ordering::Relaxed), stat)
+    }
+
+    /// The `st_ino` that the mount reports for a backing inode.
+    pub(super) fn number(&self, stat: &Stat) -> u64 {
+        let InodeId(first) = self.id_after(0, stat);
+        self.numbers.read().reported(first)
+    }
+
+    /// Inodes of filesystems mounted below the backing directory get distinct high bits, to avoid collisions.
+    fn id_after(&self, crashes: u64, stat: &Stat) -> InodeId {
         if (stat.st_dev, stat.st_ino) == self.root {
             return InodeId::ROOT;
         }
-        let number = stat.st_ino ^ (self.crashes.load(Ordering::Relaxed) << 56);
+        let number = stat.st_ino ^ (crashes << 56);
         if stat.st_dev == self.root.0 && number != InodeId::ROOT.0 {
             return InodeId(number);
         }

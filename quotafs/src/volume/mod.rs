@@ -18,6 +18,7 @@ mod limits;
 mod mapped;
 mod measure;
 mod names;
+mod numbers;
 mod past;
 mod paths;
 mod scan;
@@ -44,7 +45,7 @@ pub(crate) use attributes::{signed_nanoseconds, system_time};
 pub(crate) use copy::{copy_limits, copy_sparse, read_limits};
 pub use crash::CrashError;
 pub use create::{New, Owner};
-pub(crate) use data::reopen_as_owner;
+pub(crate) use data::{COPY_BYTES, reopen_as_owner};
 pub use directory::DirectoryEntry;
 pub use handles::HandleId;
 use handles::Handles;
@@ -54,6 +55,7 @@ pub use inode::{Inode, InodeId};
 pub(crate) use limits::LIMITS_ATTRIBUTE;
 pub use limits::LimitError;
 pub(crate) use measure::extents as allocated_extents;
+pub(crate) use numbers::{Copied, Numbers};
 pub use space::{Directory, Filesystem, Status};
 pub use verify::{Drift, Verification};
 
@@ -268,7 +270,7 @@ impl Volume {
         account: Arc<Account>,
     ) -> Entry {
         let id = self.backing.id(stat);
-        let attributes = Attributes::new(id, stat, &account);
+        let attributes = Attributes::new(&self.backing, id, stat, &account);
         let known = (id, FileType::from_raw_mode(stat.st_mode), account);
         self.inodes.remember(&self.backing, known, found, Some((parent, name)));
         Entry { attributes }

@@ -174,3 +174,36 @@ fn a_workload_in_a_sweep_can_sync_by_command() {
     let (code, output, errors) = run(&fixture, script);
     assert_eq!(code, 0, "{output}{errors}");
 }
+
+#[test]
+fn a_power_loss_treats_a_store_like_a_write() {
+    let crash = |option| format!("sh quotafs crash $QUOTAFS_DIR {option}");
+    let rule = "sh quotafs fault $QUOTAFS_DIR add cut --on mkdir --effect power_loss=everything; mkdir d";
+    for way in ["write", "store"] {
+        for (steps, expected) in [
+            (crash(""), "old"),
+            (crash("--everything"), "new"),
+            (format!("syncfs, {}", crash("")), "new"),
+            (format!("sync, {}", crash("")), "new"),
+            (rule.to_owned(), "new"),
+        ] {
+            let fixture = Fixture::new();
+            let act = crate::actor::command(&format!("{way} a new, {steps}"));
+            let script = format!("printf old > a; printf new > new; sync a new .; {act} >&2; cat a");
+            write_script(&fixture.path().join("script"), &format!("#!/bin/sh\n{script}"));
+            let (_, found, errors) = run(&fixture, "quotafs run --power-loss -- ./script");
+            assert_eq!(found, expected, "{way}, {steps}: {errors}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_missing_fuse_device_is_named() {
+    let script = "unshare --mount sh -c 'mount -t tmpfs none /dev && quotafs run -- true'";
+    let (code, _, errors) = run(&Fixture::new(), script);
+    assert!(
+        code == 125 && errors.contains("cannot open /dev/fuse") && errors.contains("modprobe"),
+        "{errors}"
+    );
+}

@@ -4,6 +4,7 @@ mod ext4;
 mod model;
 mod prediction;
 mod ranges;
+mod real_ext4;
 mod space;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,8 @@
 //! Compares power losses with a reference model of what was synced.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirEntryExt, FileExt, MetadataExt};
 
 use proptest::prelude::*;
 use quotafs::QuotaDir;
@@ -39,6 +39,8 @@ fn step() -> impl Strategy<Value = Step> {
 struct Content {
     now: Vec<u8>,
     durable: Vec<u8>,
+    /// The inode number that the file had when it was first seen.
+    number: Option<u64>,
 }
 
 /// A reference model of one directory. `now` holds its current entries and `durable` its synced entries, each mapping
@@ -121,6 +123,14 @@ proptest! {
             let expected: BTreeMap<_, _> =
                 names.map(|(name, number)| (name.to_string(), Some(model.files[*number].now.clone()))).collect();
             prop_assert_eq!(tree(disk.path()), expected, "after {:?}", step);
+
+            let mut numbers = BTreeSet::new();
+            for entry in std::fs::read_dir(disk.path()).unwrap().map(Result::unwrap) {
+                let number = entry.metadata().unwrap().ino();
+                let file = model.file(entry.file_name().to_str().unwrap().parse().unwrap());
+                prop_assert_eq!(*file.number.get_or_insert(number), number, "after {:?}", step);
+                prop_assert!(entry.ino() == number && numbers.insert(number), "after {:?}", step);
+            }
         }
         prop_assert_eq!(disk.verify().unwrap().drifts, []);
     }

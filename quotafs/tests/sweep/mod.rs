@@ -7,6 +7,7 @@ mod full_disk;
 mod planted;
 mod runs;
 mod sqlite;
+mod ways;
 
 use quotafs::sweep::{Report, Sweep};
 

@@ -19,9 +19,8 @@ fn later_calls<'a>(trial: &'a Trial, call: &'a Traced) -> impl Iterator<Item = &
 }
 
 pub(super) fn full_disk(trial: &Trial, hit: &Traced, recording: &Recording) -> Cause {
-    let is_short = |call: &Traced| {
-        call.operation == Operation::Write && call.bytes.is_some_and(|bytes| bytes < call.length)
-    };
+    let is_short =
+        |call: &Traced| call.operation.writes_data() && call.bytes.is_some_and(|bytes| bytes < call.length);
     let mut from_hit =
         trial.history.calls.iter().map(|call| &call.traced).filter(|call| call.number >= hit.number);
     let refused =
@@ -32,9 +31,11 @@ pub(super) fn full_disk(trial: &Trial, hit: &Traced, recording: &Recording) -> C
 
     let written_end = refused.offset + refused.bytes.unwrap_or(0);
     let is_rest = |call: &Traced| {
-        call.operation == Operation::Write
+        // A copy's length is cut to a limit, so its rest can end later.
+        let is_copy = refused.operation == Operation::CopyFileRange;
+        call.operation.writes_data()
             && call.offset == written_end
-            && call.offset + call.length == refused.offset + refused.length
+            && (is_copy || call.offset + call.length == refused.offset + refused.length)
     };
     let mut changes = later_calls(trial, refused).filter(|call| call.operation.changes()).peekable();
     let has_tried_rest = changes.peek().is_some_and(|call| is_rest(call));
@@ -42,9 +43,8 @@ pub(super) fn full_disk(trial: &Trial, hit: &Traced, recording: &Recording) -> C
         return Cause::new(&refused.path, Mistake::ShortCountIgnored);
     }
     let next = changes.find(|call| call.error.is_none());
-    if next.is_some_and(|next| {
-        next.operation == Operation::Write && next.offset >= written_end && !is_rest(next)
-    }) && !recording.rewrites.include(&trial.history.calls, refused)
+    if next.is_some_and(|next| next.operation.writes_data() && next.offset >= written_end && !is_rest(next))
+        && !recording.rewrites.include(&trial.history.calls, refused)
     {
         return Cause::new(&refused.path, Mistake::PartialWriteKept);
     }

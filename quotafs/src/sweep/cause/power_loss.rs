@@ -97,7 +97,8 @@ impl<'a> Unsynced<'a> {
             _ if self.is_renamed => Mistake::RenamedEarly,
             _ if is_half_synced => Mistake::OverwrittenInPlace,
             Some(_) if self.calls.last().is_some_and(is_rewriting) => Mistake::OverwrittenInPlace,
-            None | Some(Mix::Journal) => Mistake::DataNotSynced,
+            Some(Mix::Zeros) if self.is_being_synced(history) => Mistake::TornWrite,
+            None | Some(Mix::Journal | Mix::Zeros) => Mistake::DataNotSynced,
             Some(Mix::Torn(blocks)) => {
                 let last_write = self.writes().next_back().unwrap_or_default();
                 let is_last = last_write.is_empty() || last_write.iter().any(|call| call.overlaps(blocks));
@@ -105,6 +106,17 @@ impl<'a> Unsynced<'a> {
             }
             Some(Mix::Changes { kept, lost }) => self.partial_loss(kept, lost),
         }
+    }
+
+    /// Whether the power was lost at the sync of the only write, with no output and no other change between them.
+    fn is_being_synced(&self, history: &History) -> bool {
+        let (Some(sync), Some(write)) = (history.hit(), self.calls.last()) else { return false };
+        let last_change = history.before_fault().iter().rfind(|call| call.has_changed_disk());
+        self.writes().count() == 1
+            && sync.traced.operation.is_sync()
+            && sync.traced.path == write.traced.path
+            && sync.output_bytes == write.output_bytes
+            && last_change.is_some_and(|call| call.traced.number == write.traced.number)
     }
 
     /// Tells a later call that overtook an earlier one from a single call that survived in part.
