@@ -16,9 +16,10 @@ use rustix::process::Signal;
 use uuid::Uuid;
 use wire::batch::{BatchBuilder, BatchHeader, Batches, Compression};
 use wire::client::Client;
-use wire::ids::Offset;
+use wire::ids::{Offset, TopicId};
 
 use super::{BOTH, has_problem};
+use crate::memory::coordinators::{fill_offsets_logs, until_loaded};
 use crate::memory::fetches::{create_small_partitions, read_partitions};
 use crate::monitoring::process::{PLIMSOLL, Process, cluster};
 use crate::monitoring::requests::{commit, create, fetch, name, produce_request, produce_until};
@@ -29,6 +30,8 @@ const MEMORY_BYTES: u64 = 256 << 20;
 const DISK_BYTES_PER_SECOND: u64 = 8 << 20;
 const TOPICS: usize = 12;
 const SMALL_PARTITIONS: i32 = 1000;
+/// With this many, each of the 50 offsets logs has several MiB.
+const FILLER_GROUPS: usize = 500;
 const TLS_PORT: u16 = 9094;
 
 /// A cgroup with a memory limit. With cgroup v1 it is a child of the test's cgroup. With v2 it is a sibling, because
@@ -132,6 +135,17 @@ async fn consume(node: &Process, consumer: usize, topic: Uuid, end: Instant) {
     }
 }
 
+/// Runs consumers of many partitions that open a fetch session and never close it.
+async fn abandon_sessions(node: &Process, topic: Uuid, end: Instant) {
+    let partitions = (0..SMALL_PARTITIONS * 8).map(|index| FetchPartition::default().with_partition(index));
+    let topic = FetchTopic::default().with_topic_id(topic).with_partitions(partitions.collect());
+    let request = FetchRequest::default().with_session_epoch(0).with_max_bytes(1).with_topics(vec![topic]);
+    while Instant::now() < end {
+        assert_eq!(node.client().await.call(request.clone()).await.unwrap().error_code, 0);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
 /// Repeats `step` on one connection, with a pause. Clients with odd numbers use TLS.
 async fn repeat(
     node: &Process,
@@ -228,6 +242,7 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     let cgroup = Cgroup::new();
     let [mut node] = cluster([BOTH], &[]);
     node.set(&[("KAFKA_METADATA_LOG_DIR", node.home.path().join("metadata").to_str().unwrap())]);
+    node.set(&[("KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS", "50")]);
     let authority = Authority::new("ca");
     add_tls_listener(&mut node, &authority);
     node.disk.set_quota(32 << 30).unwrap();
@@ -245,6 +260,7 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     }
 
     let small = create_small_partitions(&client, "small", SMALL_PARTITIONS).await;
+    fill_offsets_logs(&client, TopicId(small), FILLER_GROUPS).await;
 
     let slow = Rule::new("slow", Effect::BytesPerSecond(DISK_BYTES_PER_SECOND)).on([Operation::Write]);
     node.disk.faults().add(slow).unwrap();
@@ -260,7 +276,8 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
             _ => drop(read(client, topic, 0).await),
         })
     }));
-    let mut unread = BTreeMap::from_iter(tokio::join!(producers, consumers, others).0.concat());
+    let killed = abandon_sessions(&node, small, end);
+    let mut unread = BTreeMap::from_iter(tokio::join!(producers, consumers, others, killed).0.concat());
     println!("{} batches; {}", unread.len(), peak_memory(&node));
     assert!(!node.log().to_lowercase().contains("too many open"));
 
@@ -268,6 +285,7 @@ async fn soak_a_small_container_survives_overload_and_loses_nothing() {
     node.stop(Signal::KILL).await;
     cgroup.start(&mut node).await;
     let client = node.client().await;
+    until_loaded(&client, FILLER_GROUPS).await;
     for topic in topics {
         until("the topic has a leader", async || fetch(&client, topic, 0).await.0 == 0).await;
     }
