@@ -17,7 +17,7 @@ pub(crate) async fn fill_offsets_logs(client: &Client, topic_id: TopicId, group_
     let topic = OffsetCommitRequestTopic { topic_id, partitions: commits.collect(), ..Default::default() };
     let mut request = OffsetCommitRequest { topics: vec![topic], ..Default::default() };
     for number in 0..group_count {
-        request.group_id = kafka_protocol::protocol::StrBytes::from_string(format!("filler-{number}")).into();
+        request.group_id = kafka_protocol::protocol::StrBytes::from_string(format!("filler-{number}"));
         ask(client, request.clone(), |response| response.topics[0].partitions[0].error_code).await;
     }
 }
