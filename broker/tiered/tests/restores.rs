@@ -41,7 +41,7 @@ async fn offsets(replica: &Replica, remote: &RemoteLog) -> Vec<i64> {
     found
 }
 
-async fn restore(snapshot_end: i64, trim: i64, lost_end: Option<i64>) {
+async fn restore(snapshot_end: i64, trim: i64, lost_end: Option<i64>, room_bytes: u64) {
     let (machine, _entered) = Machine::enter();
     let (home, tier) = open_store();
     let mut replica = Replica::new(&machine, config(SMALL, false));
@@ -65,20 +65,29 @@ async fn restore(snapshot_end: i64, trim: i64, lost_end: Option<i64>) {
     }
     replica.restart(|folder| copy(snapshot.path(), folder));
     replica.log.truncate_to(Offset(snapshot_end)).await.unwrap();
-    let case = format!("snapshot to {snapshot_end}, trim to {trim}, no data before {lost_end:?}");
+    let case =
+        format!("snapshot to {snapshot_end}, trim to {trim}, no data before {lost_end:?}, room {room_bytes}");
     assert_eq!(replica.log.start_offset(), Offset(0), "{case}");
 
     let tier = connect(&home);
     let remote = tier.log(replica.log.clone());
-    if let Some(restart) = remote.catch_up().await.unwrap() {
-        replica.log.continue_after(restart.history, restart.producers).await.unwrap();
-    }
+    let caught_up = remote.catch_up(LeaderEpoch(1), room_bytes).await;
     let from = snapshot_end.max(trim);
     let end = match lost_end {
         Some(lost_end) if lost_end > from => (lost_end - 2).max(from),
         _ => UPLOADED,
     };
-    let expected = Vec::from_iter((0..snapshot_end).chain(from..end));
+    let must_append = end > from && room_bytes == 0;
+    let lacks_a_copy = lost_end.is_some_and(|lost_end| lost_end > trim && lost_end - 2 < snapshot_end);
+    if must_append && lacks_a_copy && trim < snapshot_end {
+        assert!(caught_up.unwrap_err().to_string().contains("do not fit"), "{case}");
+        return assert_eq!(offsets(&replica, &remote).await, Vec::from_iter(0..snapshot_end), "{case}");
+    }
+    if let Some(restart) = caught_up.expect(&case) {
+        replica.log.continue_after(restart.history, restart.producers).await.unwrap();
+    }
+    let first = if must_append { trim } else { 0 };
+    let expected = Vec::from_iter((first..snapshot_end).chain(from..end));
     assert_eq!(offsets(&replica, &remote).await, expected, "{case}");
 
     lead(&remote, &OFFLOADING, 1).await;
@@ -94,8 +103,36 @@ async fn a_restored_log_keeps_its_records_and_gains_the_intact_later_ones() {
     for snapshot_end in [0, 3, 4, UPLOADED] {
         for trim in [0, 1, 4, 6, UPLOADED] {
             for lost_end in [None, Some(2), Some(4), Some(6), Some(UPLOADED)] {
-                restore(snapshot_end, trim, lost_end).await;
+                restore(snapshot_end, trim, lost_end, u64::MAX).await;
+                restore(snapshot_end, trim, lost_end, 0).await;
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn appended_records_leave_no_transaction_open() {
+    for committed in [false, true] {
+        let (machine, _entered) = Machine::enter();
+        let (home, tier) = open_store();
+        let original = Replica::new(&machine, config(SMALL, false));
+        original.put(&[0, 1]);
+        let restored = original.copy();
+        original.put(&[2]);
+        original.send(2, 0, &[3]);
+        original.end(2, committed);
+        original.log.set_start_offset(Offset(1)).await.unwrap();
+        let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
+        lead(&tier.log(original.log.clone()), &copying, 0).await;
+        // The copy has an id of its own.
+        let [from, to] = [&original, &restored].map(|it| wire::ids::uuid_to_string(it.log.topic_id().0));
+        let topics = find(home.path(), "topics").unwrap();
+        fs::rename(topics.join(from), topics.join(to)).unwrap();
+
+        let remote = connect(&home).log(restored.log.clone());
+        assert!(remote.catch_up(LeaderEpoch(1), u64::MAX).await.unwrap().is_none());
+        restored.log.set_high_watermark(restored.log.end_offset());
+        assert_eq!(restored.log.last_stable_offset(), Offset(5));
+        assert_eq!(restored.visible(i64::MAX), Vec::from_iter(0..3 + i64::from(committed)));
     }
 }

@@ -63,7 +63,7 @@ impl ReplicaManager {
         } else if is_replacement(partition) {
             self.continue_replacement(partition, image).await
         } else {
-            self.continue_stale(partition, image).await
+            self.continue_stale(partition, wanted, image).await
         };
         if let Err(error) = continued {
             self.retry_offline(partition.id(), assigned, &error).await;
@@ -95,29 +95,42 @@ impl ReplicaManager {
         continue_after(partition, history, ProducerSnapshot::empty()).await
     }
 
-    /// This is every start of a partition's only replica after a crash, so a failing store must not stop it.
-    async fn continue_stale(&self, partition: &Arc<Partition>, image: &MetadataImage) -> anyhow::Result<()> {
+    /// This is every start of a partition's only replica after a crash, so a failing store must not stop it. It fails
+    /// only once the store has shown that it has later records.
+    async fn continue_stale(
+        &self,
+        partition: &Arc<Partition>,
+        wanted: &PartitionImage,
+        image: &MetadataImage,
+    ) -> anyhow::Result<()> {
         let name = partition.name();
         let Some(tier) = self.tier_of(image, &name.topic) else { return Ok(()) };
         if allows_loss(image, name) {
             return Ok(());
         }
         let own_end = partition.log().end_offset();
-        let caught_up = async {
-            let reaches = tier.reaches(partition.id().topic_id, name.partition, own_end);
-            if !tokio::time::timeout(STORE_TIMEOUT, reaches).await?? {
-                return Ok(None);
+        let reaches = tier.reaches(partition.id().topic_id, name.partition, own_end);
+        match tokio::time::timeout(STORE_TIMEOUT, reaches).await {
+            Ok(Ok(true)) => {}
+            Ok(Ok(false)) => return Ok(()),
+            Ok(Err(_)) | Err(_) => {
+                tracing::warn!(partition = %name, "leading without knowing whether remote storage has later records");
+                return Ok(());
             }
-            let Some(remote) = partition.remote_log() else { return Ok(None) };
-            partition.stop_following().await;
-            anyhow::Ok(remote.catch_up().await?)
-        };
-        match caught_up.await {
+        }
+
+        let Some(remote) = partition.remote_log() else { return Ok(()) };
+        partition.stop_following().await;
+        let directory = Some(partition.log().directory());
+        let own = self.logs.directories().into_iter().find(|it| it.id == directory);
+        let room_bytes = own.map_or(0, |it| it.usable_bytes / 2);
+        match remote.catch_up(wanted.leader_epoch, room_bytes).await {
             Ok(Some(restart)) => return continue_after(partition, restart.history, restart.producers).await,
             Ok(None) => {}
-            Err(error) => {
-                tracing::warn!(partition = %name, %error, "leading without any later records that remote storage has");
+            Err(error) if error.is_loss() => {
+                tracing::warn!(partition = %name, %error, "leading without the later records, which remote storage has lost");
             }
+            Err(error) => return Err(error.into()),
         }
         let end = partition.log().end_offset();
         if end > own_end {

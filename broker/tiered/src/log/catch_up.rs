@@ -1,10 +1,12 @@
 //! Brings a stale or restored log up to the end of the partition's remote records, without losing a local one.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures::future::join_all;
-use storage::{History, ProducerSnapshot};
-use wire::ids::{LeaderEpoch, Offset};
+use storage::{History, Origin, ProducerSnapshot, now_ms};
+use wire::batch::{BatchBuilder, Batches, Marker};
+use wire::ids::{LeaderEpoch, Offset, ProducerId};
 
 use super::{RemoteLog, Restart};
 use crate::RemoteError;
@@ -14,16 +16,26 @@ use crate::inventory::Inventory;
 const CONFIRMATIONS_AT_ONCE: usize = 16;
 const READ_BYTES: usize = 1 << 20;
 
+/// Whether the last appended batch of each transactional producer was committed.
+type Outcomes = BTreeMap<ProducerId, bool>;
+
 impl RemoteLog {
     /// Takes over the later records of this log's history that the store has, up to the first that it has lost. The
     /// replica must neither lead nor follow meanwhile.
     ///
     /// If the store also has every local record, this changes nothing, and returns the state from which the log should
-    /// continue. Otherwise it appends the later records to the log.
+    /// continue. Otherwise it appends the later records to the log, and ends their transactions in the leader epoch
+    /// `epoch`. If they take more than `room_bytes`, it instead gives up the local records that the store has deleted
+    /// on purpose.
     ///
     /// # Errors
-    /// When the store or an append fails. The log then has its own records, and any part of the later ones.
-    pub async fn catch_up(&self) -> Result<Option<Restart>, RemoteError> {
+    /// When the store or an append fails, or the later records must be appended and do not fit. The log then has its
+    /// own records, and any part of the later ones.
+    pub async fn catch_up(
+        &self,
+        epoch: LeaderEpoch,
+        room_bytes: u64,
+    ) -> Result<Option<Restart>, RemoteError> {
         let own = self.log.history();
         let Some(Inventory { stored, mut catalog, deleted_end }) = self.tier.inventory(&self.paths).await?
         else {
@@ -33,6 +45,8 @@ impl RemoteLog {
         // Any other remote log may be a history that the partition has left.
         let agrees = own.epochs.is_empty() || history.ends_with(own.end, own.epoch_at(own.end.plus(-1)));
         if !agrees {
+            let partition = self.log.topic_partition();
+            tracing::warn!(%partition, end = %own.end, remote_end = %history.end, "the remote records are not known to follow this log, so their offsets are used again");
             return Ok(None);
         }
         let from = own.end.max(deleted_end);
@@ -42,16 +56,20 @@ impl RemoteLog {
             return Ok(None);
         }
 
-        let mut copied_end = own.local_start;
-        if deleted_end <= own.local_start {
-            let copies = self.intact_spans(&mut catalog, &history, own.local_start..own.end).await?;
-            copied_end = copies.last().map_or(copied_end, |span| span.offsets.end);
-        }
-        if copied_end < own.end {
-            for span in later {
-                self.append(span, stored.last_epoch).await?;
+        let kept_start = own.local_start.max(deleted_end).min(own.end);
+        let copies = self.intact_spans(&mut catalog, &history, kept_start..own.end).await?;
+        let has_copies = copies.last().map_or(kept_start, |span| span.offsets.end) >= own.end;
+        if !has_copies || kept_start > own.local_start {
+            let later_bytes: u64 = later.iter().map(Span::size_bytes).sum();
+            if later_bytes <= room_bytes {
+                return self.append_all(later, stored.last_epoch, epoch).await.map(|()| None);
             }
-            return Ok(None);
+            if !has_copies {
+                return Err(RemoteError::Unavailable(format!(
+                    "some local records have no remote copy, and the {later_bytes} bytes of later records do not fit \
+                     on the disk"
+                )));
+            }
         }
 
         self.tier.store.confirm_identity().await?;
@@ -93,9 +111,54 @@ impl RemoteLog {
         }
     }
 
-    async fn append(&self, mut span: Span, last_epoch: LeaderEpoch) -> Result<(), RemoteError> {
+    /// Appends `spans`, up to any damaged record. The markers of their last transactions were never uploaded, and a
+    /// restored coordinator does not know those transactions, so this writes the markers.
+    async fn append_all(
+        &self,
+        spans: Vec<Span>,
+        last_epoch: LeaderEpoch,
+        epoch: LeaderEpoch,
+    ) -> Result<(), RemoteError> {
+        let mut outcomes = Outcomes::new();
+        for span in spans {
+            match self.append(span, last_epoch, &mut outcomes).await {
+                Ok(()) => {}
+                Err(error) if error.is_loss() => break,
+                Err(error) => return Err(error),
+            }
+        }
+
+        for (id, producer) in self.log.active_producers().await? {
+            let (Some(_), Some(&committed)) = (producer.transaction_start, outcomes.get(&id)) else {
+                continue;
+            };
+            let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
+            let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
+            self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
+        }
+        Ok(())
+    }
+
+    async fn append(
+        &self,
+        mut span: Span,
+        last_epoch: LeaderEpoch,
+        outcomes: &mut Outcomes,
+    ) -> Result<(), RemoteError> {
         while !span.offsets.is_empty() {
             let records = self.read_span(span.clone(), READ_BYTES).await?;
+            for batch in Batches::new(records.batches.clone()).map_while(Result::ok) {
+                let header = batch.header;
+                if !header.attributes.is_transactional() || header.attributes.is_control() {
+                    continue;
+                }
+                // Only decided transactions are uploaded, so one that is not aborted is committed.
+                let is_aborted = records.aborted.iter().any(|aborted| {
+                    aborted.producer_id == header.producer_id
+                        && (aborted.first_offset..=aborted.last_offset).contains(&header.base_offset)
+                });
+                outcomes.insert(header.producer_id, !is_aborted);
+            }
             if !records.batches.is_empty() {
                 self.log.append_follower(records.batches, last_epoch).await?;
                 // Only committed records are uploaded.
