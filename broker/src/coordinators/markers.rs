@@ -75,8 +75,10 @@ async fn write_markers(
                     peers.write_to(leader, partitions.clone(), request).await
                 }
             };
+            // Do not give up on a broker that still leads one of them. A retry could overtake this request, whose marker
+            // would then end the producer's next transaction.
             let has_moved =
-                |metadata: &Metadata| partitions.iter().any(|it| leader_of(it, metadata) != Some(leader));
+                |metadata: &Metadata| partitions.iter().all(|it| leader_of(it, metadata) != Some(leader));
             let done = tokio::select! {
                 biased;
                 response = call => match response {
@@ -174,32 +176,41 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn markers_that_wait_for_a_silent_leader_go_to_the_next_one() {
+    async fn markers_that_wait_for_a_silent_broker_are_sent_again_once_it_leads_none_of_their_partitions() {
         let brokers = SilentBrokers::start();
         let topic_id = TopicId::random();
         brokers.apply(MetadataRecord::Topic(TopicRecord { name: "t".into(), topic_id }));
-        let partition =
-            PartitionRecord { partition_id: 0, topic_id, leader: BrokerId(1), ..Default::default() };
-        brokers.apply(MetadataRecord::Partition(partition));
+        for partition_id in 0..2 {
+            let partition =
+                PartitionRecord { partition_id, topic_id, leader: BrokerId(1), ..Default::default() };
+            brokers.apply(MetadataRecord::Partition(partition));
+        }
         let ending = Ending {
             transactional_id: "a".into(),
             producer: Producer { id: ProducerId(1), epoch: ProducerEpoch(0) },
             is_of_next_epoch: false,
             decision: Decision::Commit,
-            partitions: [TopicPartition::new("t", 0)].into(),
+            partitions: [0, 1].map(|partition| TopicPartition::new("t", partition)).into(),
         };
         let metadata = brokers.metadata.subscribe();
-        let writing = (0..100).map(|_| write_markers(&ending, LeaderEpoch(0), &brokers.peers, &metadata));
-        let mut writing = Box::pin(join_all(writing));
-        assert!(writing.as_mut().now_or_never().is_none());
+        let start = |_| {
+            let mut write = Box::pin(write_markers(&ending, LeaderEpoch(0), &brokers.peers, &metadata));
+            assert!(tokio::task::unconstrained(&mut write).now_or_never().is_none());
+            write
+        };
+        let mut writing = Box::pin(join_all((0..100).map(start)));
 
-        let change =
-            PartitionChangeRecord { partition_id: 0, topic_id, leader: BrokerId(2), ..Default::default() };
-        brokers.apply(MetadataRecord::PartitionChange(change));
-        tokio::select! {
-            _ = &mut writing => unreachable!("no broker responds"),
-            () = brokers.until_dialled(2) => {}
-            () = tokio::time::sleep(Duration::from_secs(8)) => panic!("the markers wait for a timeout"),
+        // Both waits are shorter than the timeout of a connection.
+        for (partition_id, wait_ms, is_sent) in [(0, 500, false), (1, 8000, true)] {
+            let change =
+                PartitionChangeRecord { partition_id, topic_id, leader: BrokerId(2), ..Default::default() };
+            brokers.apply(MetadataRecord::PartitionChange(change));
+            let is_dialled = tokio::select! {
+                _ = &mut writing => unreachable!("no broker responds"),
+                () = brokers.until_dialled(2) => true,
+                () = tokio::time::sleep(Duration::from_millis(wait_ms)) => false,
+            };
+            assert_eq!(is_dialled, is_sent, "after partition {partition_id} has moved");
         }
     }
 }
