@@ -41,10 +41,13 @@ impl Draft<'_> {
             let Replica { broker, directory } = self.replica(slot);
             let mut offline = directories.iter().filter(|it| it.broker == broker && it.is_offline);
             let is_unlocated = path.is_some() && directory.is_none() && !offline.clone().any(is_drained);
-            // It is probably in the other directory, which is offline and not to be emptied. Or it has no other
-            // replica to be copied from.
+            // It may be in any directory of a broker that is down, or in one that is offline and not to be emptied. Or
+            // it has no other replica to be copied from.
+            let is_down = directories.iter().all(|it| it.broker != broker);
             let leader = self.layout.partitions[slot.0].leader;
-            if is_unlocated && (offline.next().is_some() || leader.is_none_or(|leader| leader == broker)) {
+            if is_unlocated
+                && (is_down || offline.next().is_some() || leader.is_none_or(|leader| leader == broker))
+            {
                 obstacles.push((self.layout.partitions[slot.0].name.clone(), Obstacle::NotOpen));
                 continue;
             }

@@ -152,6 +152,15 @@ fn a_log_that_is_not_open_leaves_a_drained_directory_or_is_named() {
 }
 
 #[test]
+fn a_broker_that_stops_during_the_drain_of_a_directory_keeps_its_replicas() {
+    // Broker 1 is down, so it lists no directory.
+    let mut layout = cluster(&[2, 3]);
+    add(&mut layout, GIB, &[0]);
+    layout.partitions[0].replicas.push(Replica { broker: BrokerId(1), directory: None });
+    assert_eq!(obstacles(&layout, &drain(1, Some("/disk0"), true)), [Obstacle::NotOpen]);
+}
+
+#[test]
 fn a_replica_that_cannot_be_drained_has_its_reason() {
     let mut layout = cluster(&[1, 2, 3]);
     add(&mut layout, GIB, &[0, 1, 2]);
