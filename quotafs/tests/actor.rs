@@ -9,7 +9,8 @@ use rustix::mm::{MapFlags, ProtFlags, mmap};
 pub(crate) const CALLS: [&str; 4] = ["write", "writev", "copy_file_range", "sendfile"];
 
 /// A shell command that performs `steps` in one process, and exits with 1 at the first error. A step is `sync`,
-/// `syncfs`, `fsync FILE`, `sh SCRIPT`, or `WAY FILE SOURCE`. The last copies `SOURCE` over the start of `FILE` with
+/// `syncfs`, `fsync FILE`, `print FILE`, `mark-at-end-of-input FILE`, `sh SCRIPT`,
+/// or `WAY FILE SOURCE`. The last copies `SOURCE` over the start of `FILE` with
 /// `store` or one of [`CALLS`], and ignores the count. Files and mappings stay open.
 pub(crate) fn command(steps: &str) -> String {
     let program = std::env::current_exe().unwrap();
@@ -33,6 +34,20 @@ fn perform(step: &str) -> std::io::Result<()> {
         ("sync", _) => rustix::fs::sync(),
         ("syncfs", _) => rustix::fs::syncfs(File::open(".")?)?,
         ("fsync", name) => open(name)?.sync_all()?,
+        ("print", name) => {
+            rustix::fs::sendfile(std::io::stdout(), open(name)?, None, 1 << 20)?;
+        }
+        ("mark-at-end-of-input", name) => {
+            let access = ProtFlags::READ | ProtFlags::WRITE;
+            // SAFETY: the kernel chooses an address that nothing else uses.
+            let start = unsafe { mmap(std::ptr::null_mut(), 1, access, MapFlags::SHARED, open(name)?, 0) }?;
+            // SAFETY: the mapping is new, writable and one byte long.
+            let store = |byte: u8| unsafe { start.cast::<u8>().write_volatile(byte) };
+            store(b'0');
+            File::create("mapped")?;
+            std::io::read_to_string(std::io::stdin())?;
+            store(b'1');
+        }
         ("sh", script) => {
             if !std::process::Command::new("sh").args(["-ec", script]).status()?.success() {
                 return Err(std::io::ErrorKind::Other.into());

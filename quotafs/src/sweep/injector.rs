@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use super::output::Output;
 use super::point::{Fault, Observed, Point, SystemCall, adds_name};
@@ -209,11 +209,17 @@ impl State {
     /// Kills daemons too, because a store through a mapping cannot be refused.
     fn kill_workload(&self) {
         let Some(reaper) = self.reaper else { return };
-        for id in
-            crate::process::descendants(reaper).into_iter().filter_map(|id| Pid::from_raw(id.cast_signed()))
-        {
-            // Ignore errors, because the process may already have exited.
-            let _ = kill_process(id, Signal::KILL);
+        let ids =
+            crate::process::descendants(reaper).into_iter().filter_map(|id| Pid::from_raw(id.cast_signed()));
+        let ids = Vec::from_iter(ids);
+        // Stop all first, so that none reacts to another's death. Ignore errors, because a process may have exited,
+        // and most lead no group.
+        for id in &ids {
+            let _ = kill_process(*id, Signal::STOP);
+        }
+        for id in &ids {
+            let _ = kill_process_group(*id, Signal::KILL);
+            let _ = kill_process(*id, Signal::KILL);
         }
     }
 }
@@ -237,6 +243,8 @@ impl Observer for Injector {
         let is_writeback = operation.operation == Operation::Write && subject.is_paging();
         let is_direct_write = operation.operation == Operation::Write && !subject.is_paging();
         let system_call = if is_direct_write { self.system_call(subject) } else { None };
+        let may_hold_pipe = operation.operation == Operation::Read || is_writeback;
+        let output_bytes = if may_hold_pipe { self.output.collected_bytes() } else { self.output.bytes() };
         let mut state = self.state.lock();
         if !state.follow_writes(operation) {
             return Vec::new();
@@ -249,7 +257,7 @@ impl Observer for Injector {
         let call = Observed {
             traced: operation.clone(),
             file_bytes: file.map_or(0, |(_, bytes)| bytes),
-            output_bytes: self.output.bytes(),
+            output_bytes,
             is_sync_of_all: false,
             is_for_sync_of_all: is_writeback && state.is_syncing_all,
             new_blocks,

@@ -5,11 +5,16 @@
 use std::fs::File;
 use std::io::{self, PipeReader, PipeWriter, Write as _};
 use std::os::fd::{AsFd as _, BorrowedFd};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::event::{EventfdFlags, PollFd, PollFlags, eventfd, poll};
+use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::fs::{Mode, fchmod};
 use rustix::io::{Errno, ioctl_fionbio, ioctl_fionread};
+
+/// How long [`Output::collected_bytes`] waits for the collector, and how often it looks.
+const COLLECTOR_WAIT: Duration = Duration::from_millis(100);
+const COLLECTOR_POLL: Duration = Duration::from_micros(200);
 
 #[derive(Debug)]
 pub(super) struct Output {
@@ -42,6 +47,20 @@ impl Output {
     /// The length of all that has been printed so far.
     pub(super) fn bytes(&self) -> u64 {
         self.drain();
+        self.file.metadata().map_or(0, |file| file.len())
+    }
+
+    /// Like [`bytes`](Self::bytes), but never takes the pipe's lock in the kernel, so it may miss the latest output. A
+    /// command holds that lock while it waits for the disk in `sendfile`, or in a write from a mapping.
+    pub(super) fn collected_bytes(&self) -> u64 {
+        let deadline = Instant::now() + COLLECTOR_WAIT;
+        let is_behind = || {
+            let mut polled = [PollFd::new(&self.reader, PollFlags::IN)];
+            poll(&mut polled, Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) != Ok(0) || self.error.is_locked()
+        };
+        while is_behind() && Instant::now() < deadline {
+            std::thread::sleep(COLLECTOR_POLL);
+        }
         self.file.metadata().map_or(0, |file| file.len())
     }
 

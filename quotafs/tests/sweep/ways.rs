@@ -146,3 +146,17 @@ fn ext4_can_leave_zeros_in_an_appended_block_and_in_a_preallocated_replacement()
     let replace = power_loss(script, "cmp a b || cmp a new").model(Model::Ext4);
     assert_caught(replace, "/a: renamed before its data was synced");
 }
+
+#[test]
+fn a_file_of_the_disk_can_be_sent_to_standard_output() {
+    let script = actor::command("write a new, print b, print new");
+    assert_passes(power_loss(&script, "cmp a b || cmp a new"));
+}
+
+#[test]
+fn no_process_outlives_another_in_a_power_loss() {
+    let writer =
+        "until [ -e mapped ]; do sleep 0.01; done; for n in 1 2 3 4 5 6 7 8; do echo >> log; sync log; done";
+    let script = format!("({writer}) | {}", actor::command("mark-at-end-of-input a"));
+    assert_passes(power_loss(&script, "! grep -q ^1 a || [ $(wc -l < log) = 8 ]"));
+}
