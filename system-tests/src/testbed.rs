@@ -105,7 +105,7 @@ pub struct TestCluster<'a> {
 }
 
 /// A [`Session`] without its lifetime, which a mutable reference could not shorten.
-trait Running {
+trait Running: Send + Sync {
     fn session(&self) -> &Session<'_>;
     fn step(&mut self, keys: &str) -> anyhow::Result<()>;
 }

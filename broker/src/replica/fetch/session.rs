@@ -102,6 +102,9 @@ pub struct Sessions {
     fetching: Arc<Semaphore>,
 }
 
+// The semaphore only counts bytes, so a panic cannot leave it inconsistent.
+impl std::panic::UnwindSafe for Sessions {}
+
 impl Sessions {
     /// Creates a cache for at most `max` sessions, and for no more partitions than the memory budget allows.
     #[must_use]
