@@ -9,6 +9,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode as _;
+use metadata::PartitionImage;
 use tokio::sync::watch;
 use wire::ids::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
 use wire::messages::{
@@ -77,8 +78,11 @@ async fn write_markers(
             };
             // Do not give up on a broker that still leads one of them. A retry could overtake this request, whose marker
             // would then end the producer's next transaction.
-            let has_moved =
-                |metadata: &Metadata| partitions.iter().all(|it| leader_of(it, metadata) != Some(leader));
+            let has_moved = |metadata: &Metadata| {
+                partitions.iter().all(|it| {
+                    partition_in(metadata, it).is_none_or(|partition| partition.leader != Some(leader))
+                })
+            };
             let done = tokio::select! {
                 biased;
                 response = call => match response {
@@ -110,8 +114,8 @@ async fn write_markers(
     }
 }
 
-fn leader_of(name: &TopicPartition, metadata: &Metadata) -> Option<BrokerId> {
-    metadata.image.topic(name.topic.as_str())?.partitions.get(&name.partition)?.leader
+fn partition_in<'a>(metadata: &'a Metadata, name: &TopicPartition) -> Option<&'a PartitionImage> {
+    metadata.image.topic(name.topic.as_str())?.partitions.get(&name.partition).map(Arc::as_ref)
 }
 
 /// Groups the partitions by their current leader, and removes deleted ones, which need no marker.
@@ -121,8 +125,7 @@ fn by_leader(
 ) -> BTreeMap<BrokerId, Vec<TopicPartition>> {
     let mut leaders = BTreeMap::<_, Vec<_>>::new();
     partitions.retain(|name| {
-        let topic = metadata.image.topic(name.topic.as_str());
-        let partition = topic.and_then(|topic| topic.partitions.get(&name.partition));
+        let partition = partition_in(metadata, name);
         if let Some(leader) = partition.and_then(|partition| partition.leader) {
             leaders.entry(leader).or_default().push(name.clone());
         }

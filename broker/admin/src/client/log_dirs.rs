@@ -1,5 +1,7 @@
 //! The log directories of brokers, and the replicas in them.
 
+use std::collections::HashMap;
+
 use wire::ids::{BrokerId, TopicPartition};
 use wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
@@ -45,6 +47,19 @@ impl LogDir {
     pub fn are_all_cordoned<'a>(directories: impl IntoIterator<Item = &'a Self>) -> bool {
         let mut online = directories.into_iter().filter(|directory| directory.error.is_none()).peekable();
         online.peek().is_some() && online.all(|directory| directory.is_cordoned)
+    }
+
+    /// The size of each partition's largest replica in these directories, to which a new replica grows.
+    #[must_use]
+    pub fn largest_replicas<'a>(
+        directories: impl IntoIterator<Item = &'a Self>,
+    ) -> HashMap<TopicPartition, u64> {
+        let mut sizes = HashMap::<TopicPartition, u64>::new();
+        for replica in directories.into_iter().flat_map(|directory| &directory.replicas) {
+            let largest = sizes.entry(replica.partition.clone()).or_default();
+            *largest = replica.size_bytes.max(*largest);
+        }
+        sizes
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use wire::ids::{BrokerId, TopicPartition};
 
-use super::{Admin, Config, ConfigSource, Moves, Resource, Results};
+use super::{Admin, Config, ConfigSource, LogDir, Moves, Resource, Results};
 use crate::terminal::{Failures, bytes};
 
 pub(crate) const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
@@ -114,11 +114,7 @@ impl Admin {
     ) -> Vec<String> {
         let brokers: BTreeSet<_> = targets.values().flatten().copied().chain(sources).collect();
         let described = self.log_dirs(brokers).await;
-        let mut largest = BTreeMap::<&TopicPartition, u64>::new();
-        for replica in described.values().flatten().flatten().flat_map(|directory| &directory.replicas) {
-            let size = largest.entry(&replica.partition).or_default();
-            *size = replica.size_bytes.max(*size);
-        }
+        let largest = LogDir::largest_replicas(described.values().flatten().flatten());
 
         let mut warnings = Vec::new();
         for (broker, all) in &described {

@@ -44,11 +44,7 @@ impl Facts {
             ..Targets::default()
         };
         let described = admin.log_dirs(cluster.running()).await;
-        let mut largest_bytes = HashMap::<TopicPartition, u64>::new();
-        for replica in described.values().flatten().flatten().flat_map(|directory| &directory.replicas) {
-            let largest = largest_bytes.entry(replica.partition.clone()).or_default();
-            *largest = replica.size_bytes.max(*largest);
-        }
+        let largest_bytes = LogDir::largest_replicas(described.values().flatten().flatten());
         let cordoned =
             described.into_iter().filter(|(_, all)| all.as_ref().is_ok_and(LogDir::are_all_cordoned));
         let holds = admin.held_movements().await.ok().and_then(|held| Holds::parse(&held).ok());
