@@ -94,6 +94,8 @@ async fn a_replica_that_fell_behind_needs_room_for_its_leaders_log() {
 
     leave_free(disk(&cluster, 3), 36 * MIB);
     until_directory(&cluster, 3, 0, "watermark_level", "low").await;
+    // The writes above can make the leader's disk count as full soon, which would add options for it.
+    until_directory(&cluster, 1, 0, "seconds_to_full", json!(null)).await;
     let mut options = shell.json("plimsoll free --dry-run").await["options"].take();
     options.as_array_mut().unwrap().retain(|option| option["risk"] == "lossless");
     assert_eq!((column(&options, "topic"), is_warned), (json!(["small"]), true), "{plan}");
