@@ -13,8 +13,9 @@ use super::LastStop;
 use crate::FileError;
 use crate::log::epochs::Epochs;
 use crate::log::io::{self, DiskFile, read_offset};
-use crate::log::names::{DELETED, Kind, TRUNCATED, parse_rolled};
+use crate::log::names::{DELETED, Kind, TRUNCATED};
 use crate::log::segment::batches::{Hole, MAGIC, MAGIC_AT};
+use crate::log::segment::listing::Listing;
 use crate::log::segment::read_buffer::ReadBuffer;
 use crate::log::state::damage::DamageList;
 
@@ -122,7 +123,13 @@ pub(crate) fn confirmed_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, 
 
 /// Detects that a log's oldest segments are missing. Returns the log start offset if it is below `first`, the base
 /// offset of the first segment, and both the log start offset checkpoint and the leader epoch checkpoint record it.
-pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first: Offset) -> Option<Offset> {
+pub(crate) fn lost_start(
+    dir: &Path,
+    listing: &Listing,
+    last_stop: LastStop,
+    epochs: &Epochs,
+    first: Offset,
+) -> Option<Offset> {
     let start = last_stop.offsets.start;
     let is_recorded = last_stop.offsets.recovery_point >= first && epochs.starts().next() == Some(start);
     if !is_recorded || start >= first {
@@ -130,8 +137,7 @@ pub(crate) fn lost_start(dir: &Path, last_stop: LastStop, epochs: &Epochs, first
     }
     // The releases that write `plimsoll.rolled.N` save the start offset before they delete, so their `.deleted` files
     // explain nothing. They may be offloaded segments.
-    let saves_start = io::list(dir).is_ok_and(|names| names.iter().any(|name| parse_rolled(name).is_some()));
-    (saves_start || !was_deleting(dir, last_stop, first)).then_some(start)
+    (listing.rolled().is_some() || !was_deleting(dir, last_stop, first)).then_some(start)
 }
 
 /// Detects that a log's oldest segment is missing after it was damaged. Returns the first damaged offset below `first`.

@@ -310,7 +310,7 @@ impl Opening<'_> {
         if let Some(first) = first {
             let Self { dir, last_stop, ref epochs, ref damage, .. } = *self;
             let damaged = || evidence::lost_damaged_start(dir, last_stop, epochs, damage, first);
-            lost.extend(evidence::lost_start(dir, last_stop, epochs, first).or_else(damaged));
+            lost.extend(evidence::lost_start(dir, &self.listing, last_stop, epochs, first).or_else(damaged));
         }
         let start = self.last_stop.offsets.start;
         lost.extend((self.remote_start.is_some() && first > Some(start)).then_some(start));
