@@ -27,8 +27,8 @@ pub(super) const HOLES: &str = "plimsoll.holes";
 /// The prefix of an empty marker file's name. The rest of the name is the base offset of the last segment that this
 /// broker rolled.
 pub(crate) const ROLLED: &str = "plimsoll.rolled.";
-/// The prefix of the name of an empty marker file, which exists while older records are only in remote storage. The
-/// rest of the name is the local log start offset.
+/// The prefix of the name of a marker file, which exists while older records are only in remote storage. The rest of
+/// the name is the local log start offset. Its content is never read.
 pub(super) const LOCAL_START: &str = "plimsoll.local-start.";
 /// An empty file that marks a new tiered log as the replacement of one that may have had records.
 pub(super) const REPLACEMENT: &str = "plimsoll.replacement";
@@ -110,6 +110,10 @@ impl Kind {
 /// The offset in the name of a [`ROLLED`] file.
 pub(super) fn parse_rolled(name: &str) -> Option<Offset> {
     name.strip_prefix(ROLLED)?.parse().ok().map(Offset)
+}
+
+pub(super) fn local_start_name(offset: Offset) -> String {
+    format!("{LOCAL_START}{offset}")
 }
 
 /// The offset in the name of a local start file.

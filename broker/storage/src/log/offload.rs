@@ -1,7 +1,7 @@
 //! Logs whose oldest records are only in remote storage.
 //!
 //! A tiered log has two start offsets. The log start offset is stored as for any log: in its checkpoint file, and as
-//! the start of the first leader epoch. The local log start offset is stored in the name of an empty file, so writing
+//! the start of the first leader epoch. The local log start offset is stored in the name of a file, so writing
 //! it needs no free block. If that file is lost, the offloaded segments are treated as damaged rather than as
 //! deleted.
 
@@ -106,7 +106,7 @@ impl Log {
         let lacks_snapshot = self.has_forgotten_producers || Producers::load(&self.dir, offset)?.is_none();
         self.move_local_start(offset)?;
         self.shared.write().lacks_start_snapshot = lacks_snapshot;
-        Ok(())
+        self.fill_local_start()
     }
 
     /// Replaces the producer snapshot at `offset`, the local log start offset, with the copy from remote storage. The

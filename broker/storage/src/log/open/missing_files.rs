@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::FileError;
 use crate::log::identity::Identity;
-use crate::log::names::{EPOCHS, Kind, LOCAL_START, PARTITION_METADATA, parse_local_start};
+use crate::log::names::{EPOCHS, Kind, PARTITION_METADATA, local_start_name, parse_local_start};
 use crate::log::segment::file::SegmentFile;
 use crate::log::segment::{Segment, indexer};
 use crate::log::{Log, io, partition_metadata};
@@ -109,7 +109,7 @@ impl Log {
 
     fn local_start_path(&self) -> Option<PathBuf> {
         let offset = self.shared.read().offloaded_end()?;
-        Some(self.dir.join(format!("{LOCAL_START}{offset}")))
+        Some(self.dir.join(local_start_name(offset)))
     }
 
     /// Rebuilds the missing files that can be derived from the records or from memory.
@@ -123,6 +123,7 @@ impl Log {
         }
         if self.local_start_path().is_some_and(is_missing) {
             self.save_local_start()?;
+            self.fill_local_start()?;
         }
         if is_missing(self.dir.join(EPOCHS)) {
             self.epochs_changed = true;

@@ -204,3 +204,28 @@ fn a_lost_file_is_damage_and_never_moves_the_start() {
         assert_eq!((starts(&log).0, log.reader().damage().len()), (0, 1), "{lost}");
     }
 }
+
+#[test]
+fn removing_the_empty_files_after_a_crash_never_moves_the_start() {
+    for offsets in [&[2][..], &[4], &[8], &[2, 4], &[2, 6, 8]] {
+        for (delete_first, is_delayed) in [(false, false), (false, true), (true, false), (true, true)] {
+            let dir = in_memory();
+            let mut log = written(&dir);
+            for &offset in offsets {
+                log.offload(Offset(offset), log.reader().epoch_at(Offset(offset - 1)).unwrap()).unwrap();
+                log.reclaim(NOW_MS, delete_first).unwrap();
+                log.remove_deleted(NOW_MS - i64::from(is_delayed)).unwrap();
+            }
+            for entry in std::fs::read_dir(log.folder()).unwrap().map(Result::unwrap) {
+                if entry.metadata().unwrap().len() == 0 {
+                    std::fs::remove_file(entry.path()).unwrap();
+                }
+            }
+            let checkpointed = log.reader().offsets();
+            let log = recover(log, checkpointed);
+            let case = format!("{offsets:?}, {delete_first}, {is_delayed}");
+            assert_eq!(starts(&log), (0, *offsets.last().unwrap()), "{case}");
+            assert_eq!(log.reader().damage().len(), 0, "{case}");
+        }
+    }
+}

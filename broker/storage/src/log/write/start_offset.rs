@@ -6,8 +6,10 @@ use wire::ids::Offset;
 
 use crate::FileError;
 use crate::log::Log;
-use crate::log::io::{self, DiskFile};
-use crate::log::names::{LOCAL_START, parse_local_start};
+use crate::log::io::{self, DiskFile, account};
+use crate::log::names::{local_start_name, parse_local_start};
+
+const LOCAL_START_TEXT: &[u8] = b"Earlier records are in remote storage. Do not delete this file.\n";
 
 impl Log {
     /// Advances the log start offset to `offset`, at most to the high watermark; returns the new value.
@@ -56,6 +58,17 @@ impl Log {
         Ok(())
     }
 
+    /// Puts text into the local start file if there is room, so that a removal of empty files leaves it. Without any
+    /// marker file, recovery would take the `.deleted` files of offloaded segments for Kafka's retention.
+    pub(in crate::log) fn fill_local_start(&self) -> Result<(), FileError> {
+        let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
+        let path = self.dir.join(local_start_name(offset));
+        if account::is_saturated() || io::size_bytes(&path)? > 0 {
+            return Ok(());
+        }
+        io::unless_full(io::replace(&path, LOCAL_START_TEXT))
+    }
+
     /// Syncs the producer snapshot at the local log start offset, if earlier records are only in remote storage.
     pub(in crate::log) fn sync_local_start(&self) -> Result<(), FileError> {
         let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
@@ -65,7 +78,7 @@ impl Log {
 }
 
 pub(crate) fn write_local_start(dir: &Path, offset: Option<Offset>) -> Result<(), FileError> {
-    let wanted = offset.map(|offset| format!("{LOCAL_START}{offset}"));
+    let wanted = offset.map(local_start_name);
     let mut present = io::list(dir)?;
     present.retain(|name| parse_local_start(name).is_some());
     if present == wanted.as_slice() {
