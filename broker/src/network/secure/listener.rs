@@ -73,9 +73,12 @@ impl ListenerSecurity {
         &self,
         properties: &Properties,
     ) -> Result<(Source, Properties), SecurityError> {
+        Ok((self.tls_source(properties).await?, Sasl::source(properties, &self.usage)))
+    }
+
+    async fn tls_source(&self, properties: &Properties) -> Result<Source, SecurityError> {
         let own = listener_properties(properties, &self.usage.name, self.usage.protocol);
-        let tls = tokio::task::spawn_blocking(move || Source::read(&own)).await??;
-        Ok((tls, Sasl::source(properties, &self.usage)))
+        Ok(tokio::task::spawn_blocking(move || Source::read(&own)).await??)
     }
 
     /// Reloads the TLS and SASL settings whose configs or files have changed, without putting them into use. If the
@@ -117,7 +120,7 @@ impl ListenerSecurity {
         Ok(())
     }
 
-    async fn reload_tls(
+    pub(super) async fn reload_tls(
         &self,
         current: &mut Option<Arc<Tls>>,
         properties: &Properties,
@@ -126,7 +129,7 @@ impl ListenerSecurity {
         if !self.usage.protocol.has_tls() {
             return Ok(());
         }
-        let (source, _) = self.sources(properties).await?;
+        let source = self.tls_source(properties).await?;
         if current.as_ref().is_none_or(|tls| tls.source != source) {
             let (usage, previous) = (self.usage.clone(), if have_served { current.clone() } else { None });
             let load = move || Tls::load(source, &usage, previous.as_deref());

@@ -182,9 +182,14 @@ impl NodeSecurity {
                 levels
                     .broker
                     .retain(|key, _| !key.contains(".ssl.keystore.") && !key.ends_with(".ssl.key.password"));
-                let (loaded, _) =
-                    listener.prepare_each(&security_properties(&levels), self.store(name), has_served).await;
-                listener.replace(loaded);
+                let mut loaded = listener.current();
+                if listener
+                    .reload_tls(&mut loaded.tls, &security_properties(&levels), has_served)
+                    .await
+                    .is_ok()
+                {
+                    listener.replace(loaded);
+                }
             }
         }
     }
