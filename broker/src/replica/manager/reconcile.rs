@@ -324,10 +324,7 @@ impl ReplicaManager {
         let mut config = self.config.log_defaults.clone();
         let mut min_isr = self.config.min_isr;
         // Dynamic broker configs override the static config file, and topic configs override both.
-        let dynamic = |key: &str| {
-            let mine = ConfigResource::Broker(Some(self.config.node_id));
-            image.config(&mine, key).or_else(|| image.config(&ConfigResource::Broker(None), key))
-        };
+        let dynamic = |key: &str| self.dynamic_config(image, key);
         if let Some(time_ms) =
             dynamic("producer.id.expiration.ms").and_then(|value| value.trim().parse().ok())
         {
@@ -343,5 +340,11 @@ impl ReplicaManager {
             }
         }
         (config, min_isr)
+    }
+
+    /// This broker's dynamic config `key`, or else the cluster's.
+    pub(super) fn dynamic_config<'a>(&self, image: &'a MetadataImage, key: &str) -> Option<&'a str> {
+        let mine = ConfigResource::Broker(Some(self.config.node_id));
+        image.config(&mine, key).or_else(|| image.config(&ConfigResource::Broker(None), key))
     }
 }

@@ -87,12 +87,8 @@ impl ReplicaManager {
 
     /// Whether the operator has chosen availability over the topic's records.
     pub(super) fn allows_loss(&self, image: &MetadataImage, name: &TopicPartition) -> bool {
-        let levels = [
-            ConfigResource::Topic(name.topic.clone()),
-            ConfigResource::Broker(Some(self.node_id())),
-            ConfigResource::Broker(None),
-        ];
-        let value = levels.iter().find_map(|level| image.config(level, UNCLEAN_ELECTION));
+        let of_topic = image.config(&ConfigResource::Topic(name.topic.clone()), UNCLEAN_ELECTION);
+        let value = of_topic.or_else(|| self.dynamic_config(image, UNCLEAN_ELECTION));
         value.map_or(self.is_unclean_by_default, |value| value.trim().eq_ignore_ascii_case("true"))
     }
 }
