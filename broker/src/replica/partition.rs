@@ -340,6 +340,14 @@ impl Partition {
         Ok(())
     }
 
+    /// Raises the high watermark to `end`, which the leader is known to have committed.
+    pub(super) async fn commit_until(&self, from: Following, end: Offset) -> Result<(), ReplicaError> {
+        let _in_flight = self.appends.read().await;
+        self.check_following(from)?;
+        self.log.set_high_watermark(self.log.high_watermark().max(end));
+        Ok(())
+    }
+
     /// Discards the local log and restarts it after the records that are in remote storage.
     pub(super) async fn continue_after(&self, from: Following, restart: Restart) -> Result<(), ReplicaError> {
         let _in_flight = self.appends.read().await;

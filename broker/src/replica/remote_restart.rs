@@ -41,6 +41,13 @@ impl Partition {
         if epoch_end.is_none_or(|end| end == offset) {
             restart.producers = restart.producers.without_open_transactions();
         }
+        // This log may have the last copy of records that the store has lost.
+        let own = self.log().history();
+        if start < own.end && leader_has(own.epoch_at(own.end.plus(-1)), own.end).await {
+            // The leader has offloaded them all, so they are committed.
+            self.commit_until(following, own.end).await?;
+            remote.replace_lost_copies(start, following.epoch).await?;
+        }
         self.continue_after(following, restart).await?;
         tracing::info!(partition = %self.name(), %start, %offset, "truncated fully, and continuing after the remote records");
         Ok(())

@@ -172,3 +172,22 @@ async fn a_follower_catches_up_with_a_leader_that_keeps_offloading() {
     }
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_fell_behind_uploads_what_the_store_has_lost_before_it_discards_its_log() {
+    let store = Store::new();
+    let mut cluster = store.start(2).await;
+    write(&cluster, "t", &[1, 2], 3).await;
+    cluster.stop_member(2).await;
+    append(&cluster, "t", 12..24).await;
+    alter(&cluster, "t", &OFFLOAD).await.unwrap();
+    until_local_segments(&cluster, 1, "t", 1).await;
+    let manifests = store.objects("/segments/");
+    std::fs::remove_dir_all(data_of(&manifests[0])).unwrap();
+    std::fs::remove_file(&manifests[2]).unwrap();
+
+    cluster.start_member(2).await;
+    cluster.until_partition("the follower is in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..24));
+    cluster.stop().await;
+}

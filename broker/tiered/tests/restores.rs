@@ -102,6 +102,50 @@ async fn restore(snapshot_end: i64, trim: i64, lost_end: Option<i64>, room_bytes
 }
 
 #[tokio::test]
+async fn a_log_that_is_discarded_first_uploads_what_the_store_has_lost() {
+    // Each bit of `lost` stands for one segment.
+    for lost in [0b0000, 0b0110, 0b1001, 0b1111] {
+        for (trim, loses_manifests) in [(0, false), (0, true), (3, false), (4, true)] {
+            let case = format!("lost {lost:04b}, trim to {trim}, manifests: {loses_manifests}");
+            let (machine, _entered) = Machine::enter();
+            let (home, tier) = open_store();
+            let leader = Replica::new(&machine, config(SMALL, false));
+            leader.put(&[0; UPLOADED as usize + 1]);
+            let follower = leader.copy();
+            lead(&tier.log(leader.log.clone()), &OFFLOADING, 0).await;
+            leader.log.set_start_offset(Offset(trim)).await.unwrap();
+            lead(&tier.log(leader.log.clone()), &OFFLOADING, 0).await;
+            for end in (2..=UPLOADED).step_by(2).filter(|end| *end > trim && lost & 1 << (end / 2 - 1) != 0) {
+                fs::remove_dir_all(data_of(home.path(), end).unwrap()).unwrap();
+                if loses_manifests {
+                    fs::remove_file(find(home.path(), &format!("{end:020}_")).unwrap()).unwrap();
+                }
+            }
+
+            // The follower has not learned of the trim.
+            let remote = connect(&home).log(follower.log.clone());
+            remote.replace_lost_copies(Offset(0), LeaderEpoch(0)).await.expect(&case);
+            assert_eq!(find(home.path(), &format!("{:020}_", 2)).is_some(), trim == 0, "{case}");
+            let remote = connect(&home).log(leader.log.clone());
+            assert_eq!(offsets(&leader, &remote).await, Vec::from_iter(trim..=UPLOADED), "{case}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn records_that_neither_the_log_nor_the_store_has_do_not_stop_the_other_uploads() {
+    let (machine, _entered) = Machine::enter();
+    let (home, tier) = open_store();
+    let mut replica = Replica::new(&machine, config(SMALL, false));
+    replica.put(&[0; 7]);
+    replica.lose(&[(2, "log")]);
+    replica.log.set_high_watermark(Offset(7));
+    tier.log(replica.log.clone()).replace_lost_copies(Offset(0), LeaderEpoch(0)).await.unwrap();
+    let is_uploaded = |end: i64| find(home.path(), &format!("{end:020}_")).is_some();
+    assert_eq!([2, 4, 6, 7].map(is_uploaded), [true, false, true, true]);
+}
+
+#[tokio::test]
 async fn a_restored_log_keeps_its_records_and_gains_the_intact_later_ones() {
     for snapshot_end in [0, 3, 4, UPLOADED] {
         for trim in [0, 1, 4, 6, UPLOADED] {

@@ -80,16 +80,20 @@ fn open(home: &Path, id: &TopicIdPartition, config: LogConfig) -> (Arc<LogManage
 
 impl Replica {
     pub(crate) fn new(machine: &Arc<Machine>, config: LogConfig) -> Self {
+        Self::of_topic(machine, TopicId::random(), config)
+    }
+
+    fn of_topic(machine: &Arc<Machine>, topic_id: TopicId, config: LogConfig) -> Self {
         let home = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
-        let id =
-            TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new("t", 0) };
+        let id = TopicIdPartition { topic_id, topic_partition: TopicPartition::new("t", 0) };
         let (manager, log) = open(home.path(), &id, config);
         Self { manager, log, epoch: LeaderEpoch(0), machine: Arc::clone(machine), home }
     }
 
     /// A new replica with the same batches.
     pub(crate) fn copy(&self) -> Self {
-        let copy = Self { epoch: self.epoch, ..Self::new(&self.machine, self.log.config().unwrap()) };
+        let mut copy = Self::of_topic(&self.machine, self.log.topic_id(), self.log.config().unwrap());
+        copy.epoch = self.epoch;
         copy.follow(self);
         copy
     }

@@ -4,6 +4,7 @@ mod catch_up;
 mod cleanup;
 mod copies;
 mod listing;
+mod lost_copies;
 mod maintain;
 mod pending;
 mod read;
