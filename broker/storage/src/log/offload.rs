@@ -106,7 +106,7 @@ impl Log {
         let lacks_snapshot = self.has_forgotten_producers || Producers::load(&self.dir, offset)?.is_none();
         self.move_local_start(offset)?;
         self.shared.write().lacks_start_snapshot = lacks_snapshot;
-        self.fill_local_start()
+        Ok(())
     }
 
     /// Replaces the producer snapshot at `offset`, the local log start offset, with the copy from remote storage. The

@@ -123,7 +123,6 @@ impl Log {
         }
         if self.local_start_path().is_some_and(is_missing) {
             self.save_local_start()?;
-            self.fill_local_start()?;
         }
         if is_missing(self.dir.join(EPOCHS)) {
             self.epochs_changed = true;

@@ -205,6 +205,31 @@ fn a_lost_file_is_damage_and_never_moves_the_start() {
     }
 }
 
+fn recover_without_empty_files(log: Log) -> Log {
+    for entry in std::fs::read_dir(log.folder()).unwrap().map(Result::unwrap) {
+        if entry.metadata().unwrap().len() == 0 {
+            std::fs::remove_file(entry.path()).unwrap();
+        }
+    }
+    let offsets = log.reader().offsets();
+    recover(log, offsets)
+}
+
+#[test]
+fn a_restarted_follower_and_an_earlier_releases_log_survive_the_removal_of_empty_files() {
+    let dir = in_memory();
+    let mut log = written(&dir);
+    let epochs = vec![(LeaderEpoch(1), Offset(0))];
+    let history = History { start: Offset(0), local_start: Offset(90), end: Offset(90), epochs };
+    log.continue_after(&history, &Producers::default(), NOW_MS).unwrap();
+    let log = recover_without_empty_files(log);
+    assert_eq!(starts(&log), (0, 90));
+
+    std::fs::write(log.folder().join("plimsoll.local-start.90"), "").unwrap();
+    let offsets = log.reader().offsets();
+    assert_eq!(starts(&recover_without_empty_files(recover(log, offsets))), (0, 90));
+}
+
 #[test]
 fn removing_the_empty_files_after_a_crash_never_moves_the_start() {
     for offsets in [&[2][..], &[4], &[8], &[2, 4], &[2, 6, 8]] {
@@ -216,13 +241,7 @@ fn removing_the_empty_files_after_a_crash_never_moves_the_start() {
                 log.reclaim(NOW_MS, delete_first).unwrap();
                 log.remove_deleted(NOW_MS - i64::from(is_delayed)).unwrap();
             }
-            for entry in std::fs::read_dir(log.folder()).unwrap().map(Result::unwrap) {
-                if entry.metadata().unwrap().len() == 0 {
-                    std::fs::remove_file(entry.path()).unwrap();
-                }
-            }
-            let checkpointed = log.reader().offsets();
-            let log = recover(log, checkpointed);
+            let log = recover_without_empty_files(log);
             let case = format!("{offsets:?}, {delete_first}, {is_delayed}");
             assert_eq!(starts(&log), (0, *offsets.last().unwrap()), "{case}");
             assert_eq!(log.reader().damage().len(), 0, "{case}");

@@ -1,6 +1,7 @@
 //! Advances and persists the log start offset and, for a tiered log, the local start offset.
 
-use std::path::Path;
+use std::io::IoSlice;
+use std::path::{Path, PathBuf};
 
 use wire::ids::Offset;
 
@@ -58,17 +59,6 @@ impl Log {
         Ok(())
     }
 
-    /// Puts text into the local start file if there is room, so that a removal of empty files leaves it. Without any
-    /// marker file, recovery would take the `.deleted` files of offloaded segments for Kafka's retention.
-    pub(in crate::log) fn fill_local_start(&self) -> Result<(), FileError> {
-        let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
-        let path = self.dir.join(local_start_name(offset));
-        if account::is_saturated() || io::size_bytes(&path)? > 0 {
-            return Ok(());
-        }
-        io::unless_full(io::replace(&path, LOCAL_START_TEXT))
-    }
-
     /// Syncs the producer snapshot at the local log start offset, if earlier records are only in remote storage.
     pub(in crate::log) fn sync_local_start(&self) -> Result<(), FileError> {
         let Some(offset) = self.shared.read().offloaded_end() else { return Ok(()) };
@@ -78,19 +68,36 @@ impl Log {
 }
 
 pub(crate) fn write_local_start(dir: &Path, offset: Option<Offset>) -> Result<(), FileError> {
-    let wanted = offset.map(local_start_name);
-    let mut present = io::list(dir)?;
-    present.retain(|name| parse_local_start(name).is_some());
-    if present == wanted.as_slice() {
+    let name = offset.map(local_start_name);
+    name_local_start(dir, name.as_ref())?;
+    name.map_or(Ok(()), |name| fill_local_start(dir.join(name)))
+}
+
+/// Puts text into the file if there is room, so that a removal of empty files leaves it. Without any marker file,
+/// recovery would take the `.deleted` files of offloaded segments for Kafka's retention.
+fn fill_local_start(path: PathBuf) -> Result<(), FileError> {
+    if account::is_saturated() || io::size_bytes(&path)? > 0 {
         return Ok(());
     }
-    if let Some(wanted) = &wanted {
+    io::unless_full(DiskFile::create(path).and_then(|file| {
+        file.write_at(&mut [IoSlice::new(LOCAL_START_TEXT)], 0)?;
+        file.sync_new()
+    }))
+}
+
+fn name_local_start(dir: &Path, wanted: Option<&String>) -> Result<(), FileError> {
+    let mut present = io::list(dir)?;
+    present.retain(|name| parse_local_start(name).is_some());
+    if present.iter().eq(wanted) {
+        return Ok(());
+    }
+    if let Some(wanted) = wanted {
         match present.pop() {
             Some(old) => io::rename(&dir.join(old), &dir.join(wanted))?,
             None => drop(DiskFile::create(dir.join(wanted))?),
         }
     }
-    let mut others = present.iter().filter(|name| Some(*name) != wanted.as_ref());
+    let mut others = present.iter().filter(|name| Some(*name) != wanted);
     others.try_for_each(|name| io::remove(&dir.join(name)))?;
     io::sync_dir(dir)
 }
