@@ -177,3 +177,30 @@ async fn a_removed_user_stays_out_after_a_restart_with_an_unusable_dynamic_key_s
     assert!(connect(&server, BOB).await.is_none());
     assert!(connect(&server, ALICE).await.is_some());
 }
+
+#[tokio::test]
+async fn a_dynamic_key_store_is_used_after_a_restart_with_unusable_dynamic_sasl_settings() {
+    const LOGIN: &str = "listener.name.clients.scram-sha-256.sasl.jaas.config";
+    let authority = Authority::new("ca");
+    let settings =
+        format!("{PLAIN}listener.security.protocol.map=CLIENTS:SASL_SSL,CONTROLLER:PLAINTEXT\n{LOGIN}=");
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
+    let mut server = Server::started(&authority, &format!("{settings}{module}")).await;
+    let connect =
+        async |server: &Server| authority.connect(&server.address("CLIENTS").await, None).await.unwrap();
+    let moved = authority.issue("node", 2101);
+    server.write("moved.pem", &moved);
+    let (client, _) = connect(&server).await;
+    assert_eq!(log_in(&client, ALICE, 2).await.error_code, 0);
+    let changes = [
+        ("listener.name.clients.ssl.keystore.location", "moved.pem"),
+        ("listener.name.clients.sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
+    ];
+    alter(&client, &changes).await.unwrap();
+
+    server.stop().await;
+    server.configure(&format!("{settings}not a login module"));
+    server.spawn();
+    server.logged("keeping the previous.*CLIENTS").await;
+    assert_eq!(connect(&server).await.1, super::authority::certificate(&moved));
+}

@@ -76,6 +76,12 @@ impl ListenerSecurity {
         Ok((self.tls_source(properties).await?, Sasl::source(properties, &self.usage)))
     }
 
+    /// Whether the TLS settings in use are other than those of `properties`.
+    pub(super) async fn has_outdated_tls(&self, properties: &Properties) -> bool {
+        let Some(tls) = self.current().tls else { return false };
+        !self.tls_source(properties).await.is_ok_and(|source| source == tls.source)
+    }
+
     async fn tls_source(&self, properties: &Properties) -> Result<Source, SecurityError> {
         let own = listener_properties(properties, &self.usage.name, self.usage.protocol);
         Ok(tokio::task::spawn_blocking(move || Source::read(&own)).await??)

@@ -176,7 +176,8 @@ impl NodeSecurity {
         for listener in self.all() {
             let name = &listener.usage.name;
             let has_served = self.is_controller(name);
-            if !self.reload_one(&listener, levels, has_served).await {
+            self.reload_one(&listener, levels, has_served).await;
+            if listener.has_outdated_tls(&security_properties(levels)).await {
                 // The dynamic trust store may admit fewer clients, so try it with the static key store.
                 let mut levels = levels.clone();
                 levels
