@@ -186,7 +186,11 @@ impl RemoteLog {
     /// and the snapshot's size in bytes.
     async fn upload_data(&self, intent: &Intent, pace: Pace<'_>) -> Result<(Draft, u64), RemoteError> {
         if self.catalog.read().recorded_start.is_none() {
-            self.record_start(self.log.start_offset()).await?;
+            // Another replica may have stored a later start since the last listing.
+            match self.tier.read_start(&self.paths).await? {
+                Some(stored) => self.catalog.write().recorded_start = Some(stored),
+                None => self.record_start(self.log.start_offset()).await?,
+            }
         }
         let mut draft = Draft { next: intent.base, ..Draft::default() };
         let mut uploading = VecDeque::new();
