@@ -1,6 +1,7 @@
 //! Lets a follower query its leader's offsets. This is needed after a failed Fetch, because an error response does
 //! not include them.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,8 +36,8 @@ impl LeaderOffsets {
         self.list(EARLIEST_LOCAL).await
     }
 
-    /// The offset after the last record of `epoch`, if the log has that epoch.
-    pub(super) async fn end_of(&self, epoch: LeaderEpoch) -> Option<Offset> {
+    /// Compares the leader's end offset of `epoch` with `end`. An epoch that its log lacks is `Less`.
+    pub(super) async fn compare_end(&self, epoch: LeaderEpoch, end: Offset) -> Option<Ordering> {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(self.partition.partition)
             .with_current_leader_epoch(self.epoch.0)
@@ -46,7 +47,10 @@ impl LeaderOffsets {
         let mut response =
             tokio::time::timeout(RESPONSE_TIMEOUT, self.client.call(request)).await.ok()?.ok()?;
         let found = response.topics.pop()?.partitions.pop()?;
-        (found.error_code == 0 && found.leader_epoch == epoch.0).then_some(Offset(found.end_offset))
+        if found.error_code != 0 {
+            return None;
+        }
+        Some(if found.leader_epoch == epoch.0 { Offset(found.end_offset).cmp(&end) } else { Ordering::Less })
     }
 
     async fn list(&self, timestamp: i64) -> Option<Offset> {

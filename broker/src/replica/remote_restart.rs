@@ -1,6 +1,7 @@
 //! Restarts a follower's log at the leader's local log start offset, when the records that the follower needs next
 //! are only in remote storage.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -33,17 +34,19 @@ impl Partition {
         if self.log().end_offset() >= local_start || start >= local_start {
             return Ok(());
         }
-        let leader_has = |epoch, end| async move { leader.end_of(epoch).await >= Some(end) };
+        let compare_end = |epoch, end| async move {
+            leader.compare_end(epoch, end).await.context("the leader did not report the end of an epoch")
+        };
+        let leader_has = |epoch, end| async move { compare_end(epoch, end).await.is_ok_and(Ordering::is_ge) };
         let mut restart = remote.find_restart(start, local_start, leader_has).await?;
         let offset = restart.history.end;
-        let epoch_end = leader.end_of(restart.history.epoch_at(offset.plus(-1))).await;
         // An epoch ends with the segment if the partition was rebuilt from remote storage.
-        if epoch_end.is_none_or(|end| end == offset) {
+        if compare_end(restart.history.epoch_at(offset.plus(-1)), offset).await?.is_le() {
             restart.producers = restart.producers.without_open_transactions();
         }
         // This log may have the last copy of records that the store has lost.
         let own = self.log().history();
-        if start < own.end && leader_has(own.epoch_at(own.end.plus(-1)), own.end).await {
+        if start < own.end && compare_end(own.epoch_at(own.end.plus(-1)), own.end).await?.is_ge() {
             // The leader has offloaded them all, so they are committed.
             self.commit_until(following, own.end).await?;
             remote.replace_lost_copies(start, following.epoch).await?;

@@ -112,6 +112,8 @@ async fn a_log_that_is_discarded_first_uploads_what_the_store_has_lost() {
             let leader = Replica::new(&machine, config(SMALL, false));
             leader.put(&[0; UPLOADED as usize + 1]);
             let follower = leader.copy();
+            let remote = connect(&home).log(follower.log.clone());
+            remote.refresh().await.unwrap();
             lead(&tier.log(leader.log.clone()), &OFFLOADING, 0).await;
             leader.log.set_start_offset(Offset(trim)).await.unwrap();
             lead(&tier.log(leader.log.clone()), &OFFLOADING, 0).await;
@@ -123,9 +125,10 @@ async fn a_log_that_is_discarded_first_uploads_what_the_store_has_lost() {
             }
 
             // The follower has not learned of the trim.
-            let remote = connect(&home).log(follower.log.clone());
             remote.replace_lost_copies(Offset(0), LeaderEpoch(0)).await.expect(&case);
             assert_eq!(find(home.path(), &format!("{:020}_", 2)).is_some(), trim == 0, "{case}");
+            let stored = tier.inspect(leader.log.topic_id(), 0).await.unwrap().unwrap();
+            assert_eq!(stored.history.start, Offset(trim), "{case}, in a rebuild");
             let remote = connect(&home).log(leader.log.clone());
             assert_eq!(offsets(&leader, &remote).await, Vec::from_iter(trim..=UPLOADED), "{case}");
         }
@@ -143,6 +146,27 @@ async fn records_that_neither_the_log_nor_the_store_has_do_not_stop_the_other_up
     tier.log(replica.log.clone()).replace_lost_copies(Offset(0), LeaderEpoch(0)).await.unwrap();
     let is_uploaded = |end: i64| find(home.path(), &format!("{end:020}_")).is_some();
     assert_eq!([2, 4, 6, 7].map(is_uploaded), [true, false, true, true]);
+}
+
+#[tokio::test]
+async fn a_transaction_with_a_damaged_or_missing_marker_does_not_stop_the_upload_of_earlier_records() {
+    for has_marker in [false, true] {
+        let (machine, _entered) = Machine::enter();
+        let (home, tier) = open_store();
+        let mut replica = Replica::new(&machine, config(1 << 20, false));
+        replica.put(&[0]);
+        replica.send(2, 0, &[0]);
+        replica.put(&[0]);
+        if has_marker {
+            replica.end(2, true);
+            replica.put(&[0]);
+            replica.zero(&[3]);
+            replica.restart(|_| {});
+        }
+        replica.log.set_high_watermark(replica.log.end_offset());
+        tier.log(replica.log.clone()).replace_lost_copies(Offset(0), LeaderEpoch(0)).await.unwrap();
+        assert!(find(home.path(), &format!("{:020}_", 1)).is_some(), "{has_marker}");
+    }
 }
 
 #[tokio::test]

@@ -3,67 +3,88 @@
 use std::ops::Range;
 
 use futures::FutureExt as _;
+use storage::PartitionError;
+use storage::log::ReadError;
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::RemoteLog;
 use crate::RemoteError;
 
 impl RemoteLog {
-    /// Makes sure that the store has every readable and decided local record from `start` on, and uploads the others in
-    /// the leader epoch `epoch`. The caller must have checked that the leader's log has the same history.
+    /// Uploads the local records from `start` on that the store lacks, in the leader epoch `epoch`. The caller must
+    /// have checked that the leader's log has the same history. Records that are damaged, or follow the start of an
+    /// open transaction, cannot be uploaded, and are logged as lost.
     ///
     /// # Errors
     /// When the store or the log fails. The log may then hold the only copy of some records.
     pub async fn replace_lost_copies(&self, start: Offset, epoch: LeaderEpoch) -> Result<(), RemoteError> {
-        let mut from = start.max(self.log.local_start_offset());
-        if from < self.log.last_stable_offset() {
-            self.list_from(from).await?;
-        }
-        while let Some(readable) = self.readable_from(from) {
-            let history = self.log.history();
-            let copy = self.catalog.read().contiguous(readable.start, &history).next();
-            let Some(span) = copy else {
-                from = self.upload_again(readable, epoch).await?;
-                continue;
-            };
-            match self.confirm(&span.segment).await {
-                Ok(()) => from = span.offsets.end,
-                Err(error) if error.is_loss() => self.catalog.write().mark_broken(&span.segment),
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-
-    /// The first decided local records at or after `from` that are in one segment and not damaged.
-    fn readable_from(&self, from: Offset) -> Option<Range<Offset>> {
         let local = self.local();
-        let mut from = from.max(local.history.local_start);
-        let mut end = local.stable;
-        for damage in self.log.damage() {
-            if damage.offsets.start > from {
-                end = end.min(damage.offsets.start);
+        let history = &local.history;
+        let mut from = start.max(history.local_start);
+        if from >= history.end {
+            return Ok(());
+        }
+        self.list_from(from).await?;
+        while from < history.end {
+            let copy = self.catalog.read().contiguous(from, history).next();
+            if let Some(span) = copy {
+                match self.confirm(&span.segment).await {
+                    Ok(()) => from = span.offsets.end,
+                    Err(error) if error.is_loss() => self.catalog.write().mark_broken(&span.segment),
+                    Err(error) => return Err(error),
+                }
+            } else if let Some(kept) = self.tier.read_start(&self.paths).await?.filter(|kept| *kept > from) {
+                from = kept;
+            } else if let Some(offsets) = local.next_copy(from, history.end, true) {
+                from = self.upload_readable(offsets, epoch).await?;
             } else {
-                from = from.max(damage.offsets.end);
+                let next_copy = self.catalog.read().spans(from, history).next();
+                let end = next_copy.map_or(history.end, |span| span.offsets.start);
+                self.log_unsaved(from..end, "this replica does not know how a transaction ended");
+                from = end;
             }
         }
-        local.next_copy(from, end, true)
+        self.tier.store.confirm_identity().await
     }
 
-    /// Uploads `offsets` or their first part, unless they were deleted on purpose. Returns the offset to go on from.
-    async fn upload_again(&self, offsets: Range<Offset>, epoch: LeaderEpoch) -> Result<Offset, RemoteError> {
-        let first = offsets.start;
-        if let Some(start) = self.tier.read_start(&self.paths).await?.filter(|start| *start > first) {
-            return Ok(start);
+    /// Uploads a first part of `offsets`, or skips the damage that they begin with. Returns the offset to go on from.
+    async fn upload_readable(
+        &self,
+        offsets: Range<Offset>,
+        epoch: LeaderEpoch,
+    ) -> Result<Offset, RemoteError> {
+        let Range { start, mut end } = offsets;
+        tracing::warn!(partition = %self.log.topic_partition(), %start, %end, "remote storage has lost records; uploading them again");
+        loop {
+            let intent = self.begin_upload(start..end, epoch).await?;
+            let Err(error) = self.upload(intent, &|_| async {}.boxed()).await else {
+                // If the marker stays, the leader's cleanup deletes it.
+                let _ = self.delete_intent(intent).await;
+                let history = self.log.history();
+                let uploaded = self.catalog.read().contiguous(start, &history).next();
+                return uploaded.map(|span| span.offsets.end).ok_or(RemoteError::Gap(start));
+            };
+            // The error's range is wider than the listed damage if a transaction's marker is in it.
+            let Some(damaged) = damaged_offsets(&error) else { return Err(error) };
+            if start < damaged.start && damaged.start < end {
+                end = damaged.start;
+                continue;
+            }
+            if damaged.contains(&start) {
+                end = end.min(damaged.end);
+            }
+            self.log_unsaved(start..end, "this replica's copy is damaged");
+            return Ok(end);
         }
-        tracing::warn!(partition = %self.log.topic_partition(), ?offsets, "remote storage has lost records; uploading them again");
-        let intent = self.begin_upload(offsets, epoch).await?;
-        self.upload(intent, &|_| async {}.boxed()).await?;
-        // If the marker stays, the leader's cleanup deletes it.
-        let _ = self.delete_intent(intent).await;
-
-        let history = self.log.history();
-        let uploaded = self.catalog.read().contiguous(first, &history).next();
-        uploaded.map(|span| span.offsets.end).ok_or(RemoteError::Gap(first))
     }
+
+    fn log_unsaved(&self, Range { start, end }: Range<Offset>, reason: &str) {
+        tracing::error!(partition = %self.log.topic_partition(), %start, %end, reason, "remote storage has lost records that cannot be uploaded again");
+    }
+}
+
+fn damaged_offsets(error: &RemoteError) -> Option<Range<Offset>> {
+    let RemoteError::Local(error) = error else { return None };
+    let PartitionError::Read(ReadError::Damaged(damage)) = &**error else { return None };
+    Some(damage.offsets.clone())
 }
