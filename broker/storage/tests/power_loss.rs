@@ -1,6 +1,9 @@
 //! After a power loss, synced records are present, and unsynced ones are intact or absent.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::io::Write as _;
+use std::path::Path;
 
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
@@ -114,6 +117,7 @@ impl Run {
         }
         let last_stop = LastStop { clean: false, offsets: self.checkpointed };
         let log = Log::open(&folder, config(), last_stop, NOW_MS).unwrap();
+        assert_whole_batches(&folder);
         let found = numbers(&log);
         assert_eq!(log.reader().end_offset(), Offset(found.len() as i64));
         assert!(found.len() >= self.synced, "{} of {} synced records", found.len(), self.synced);
@@ -124,6 +128,16 @@ impl Run {
         }
         (self.synced, self.written) = (found.len(), found);
         self.log = Some(log);
+    }
+}
+
+/// Apache Kafka takes any other bytes for the end of the log.
+fn assert_whole_batches(folder: &Path) {
+    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.extension().is_some_and(|extension| extension == "log") {
+            let mut batches = Batches::new(fs::read(&path).unwrap().into());
+            assert!(batches.all(|batch| batch.is_ok()), "{}", path.display());
+        }
     }
 }
 
@@ -158,6 +172,33 @@ fn runs(cases: u32, rng_seed: RngSeed) {
         Ok(())
     };
     TestRunner::new(config).run(&steps(), run).unwrap();
+}
+
+#[test]
+fn a_torn_tail_that_recovery_has_cut_stays_cut_after_another_power_loss() {
+    let mut run = Run::new();
+    run.step(Step::Append { value_bytes: 1 });
+    run.step(Step::Flush);
+    let path = run.disk.path().join("topic-0/00000000000000000000.log");
+    let mut file = fs::File::options().append(true).open(&path).unwrap();
+    file.write_all(&[0; 3000]).and_then(|()| file.sync_all()).unwrap();
+    drop(file);
+    run.lose_power(Survives::Nothing);
+
+    run.disk.crash(Survives::Nothing).unwrap();
+    assert_whole_batches(path.parent().unwrap());
+}
+
+#[test]
+fn a_log_that_was_truncated_fully_is_empty_after_a_power_loss() {
+    for offset in [0, 100] {
+        let mut run = Run::new();
+        run.step(Step::Append { value_bytes: 1 });
+        run.step(Step::Flush);
+        run.log.as_mut().unwrap().truncate_fully_and_start_at(Offset(offset), NOW_MS).unwrap();
+        run.disk.crash(Survives::Nothing).unwrap();
+        assert_eq!(fs::read(run.disk.path().join(format!("topic-0/{offset:020}.log"))).unwrap(), b"");
+    }
 }
 
 #[test]

@@ -215,6 +215,8 @@ impl Recovery<'_> {
                     let reason = hole.fault;
                     tracing::warn!(%path, position, %offset, cut_bytes, %reason, "truncating a torn, unsynced tail");
                     file.truncate(position)?;
+                    // Otherwise another power loss could bring the tail back after later appends.
+                    file.sync()?;
                     segment.publish(position);
                 }
                 Ok(true)

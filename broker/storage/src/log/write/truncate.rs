@@ -236,6 +236,8 @@ impl Log {
         io::sync_dir(&self.dir)?;
 
         let segment = Arc::new(Segment::open(&self.dir, offset, false)?);
+        // Otherwise a power loss could bring the old batches back after later appends.
+        segment.log.get()?.sync()?;
         self.snapshot = None;
         self.tail = Tail::new(&self.config, now_ms);
         segment.transactions.track_from(offset);
