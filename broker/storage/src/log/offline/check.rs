@@ -148,7 +148,7 @@ impl PartitionCheck<'_> {
                 let orphan =
                     self.listing.orphans(self.dir)?.first().copied().filter(|it| start.max(*it) < first);
                 orphan
-                    .or(evidence::lost_start(self.dir, &self.listing, self.last_stop, &self.epochs, first))
+                    .or(evidence::lost_start(self.dir, self.listing, self.last_stop, &self.epochs, first))
                     .map(|start| start..first)
             }
         };
