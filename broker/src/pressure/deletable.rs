@@ -161,6 +161,7 @@ async fn can_free(logs: &LogManager, id: DirectoryId, wanted: Freed) -> bool {
         return true;
     }
 
+    let is_online = logs.directories().iter().any(|it| it.id == Some(id) && it.state == State::Online);
     let mut freed = unopened_space(logs, &directories).await;
     for log in &open {
         if freed.covers(wanted) {
@@ -169,8 +170,12 @@ async fn can_free(logs: &LogManager, id: DirectoryId, wanted: Freed) -> bool {
         // Skip a log that cannot be measured: its directory is offline or stalled, so it cannot be deleted either.
         let Ok(usage) = log.usage().await else { continue };
         let segments = usage.segments.iter().map(|it| Freed { bytes: it.disk_bytes, inodes: it.inodes });
-        freed =
-            freed + segments.sum::<Freed>() + Freed { bytes: usage.other_bytes, inodes: usage.other_inodes };
+        let mut other = Freed { bytes: usage.other_bytes, inodes: usage.other_inodes };
+        // The need of an online directory already allows for the deleted files.
+        if is_online {
+            other = other.without(Freed { bytes: usage.deleted_bytes, inodes: usage.deleted_inodes });
+        }
+        freed = freed + segments.sum::<Freed>() + other;
     }
     freed.covers(wanted)
 }
@@ -253,6 +258,11 @@ mod tests {
             logs.create(&partition, Placement::Any, config).await.unwrap();
         }
         assert!(can_free_bytes(&logs, 4 * MIB).await);
+        assert!(!can_free_bytes(&logs, 5 * MIB).await);
+
+        // The need of an online directory already allows for this file.
+        let deleted = disk.path().join("t-0/00000000000000000000.log.deleted");
+        std::fs::write(deleted, vec![1; 2 * MIB as usize]).unwrap();
         assert!(!can_free_bytes(&logs, 5 * MIB).await);
 
         let snapshot = disk.path().join("t-0/00000000000000000000.snapshot");

@@ -20,6 +20,10 @@ pub struct LogUsage {
     pub other_bytes: u64,
     /// The inodes used by the log's directory and by the files that belong to no segment.
     pub other_inodes: u64,
+    /// The part of `other_bytes` that waits for `file.delete.delay.ms`.
+    pub deleted_bytes: u64,
+    /// The part of `other_inodes` that waits for `file.delete.delay.ms`.
+    pub deleted_inodes: u64,
 }
 
 /// The disk space of a segment.

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 use wire::ids::Offset;
 
-use crate::log::names::Kind;
+use crate::log::names::{DELETED, Kind};
 use crate::log::{Log, io};
 use crate::{FileError, LogUsage, OldestSegment, SegmentUsage};
 
@@ -20,11 +20,17 @@ impl Log {
 
         let mut other_bytes = self.dir.metadata().map_or(0, |dir| dir.blocks() * 512);
         let mut other_inodes = 1;
+        let mut deleted_bytes = 0;
+        let mut deleted_inodes = 0;
         let mut by_offset = HashMap::<_, (u64, u64)>::new();
         for name in names {
             let Ok(file) = self.dir.join(&name).symlink_metadata() else { continue };
             if file.nlink() > 1 {
                 continue;
+            }
+            if name.ends_with(DELETED) {
+                deleted_bytes += file.blocks() * 512;
+                deleted_inodes += 1;
             }
             let (bytes, inodes) = match Kind::parse(&name) {
                 Some((offset, _)) => {
@@ -59,7 +65,7 @@ impl Log {
             other_bytes += bytes;
             other_inodes += inodes;
         }
-        Ok(LogUsage { segments, other_bytes, other_inodes })
+        Ok(LogUsage { segments, other_bytes, other_inodes, deleted_bytes, deleted_inodes })
     }
 
     pub(crate) fn position_of(&self, offset: Offset) -> Result<u64, FileError> {
