@@ -56,6 +56,28 @@ async fn the_partition_is_offline_until_its_directory_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_copy_of_an_interrupted_move_does_not_take_its_place() {
+    let (mut cluster, _disks, [first, second]) = with_a_topic_on_each_disk().await;
+    let copy = first.join("copy");
+    std::fs::create_dir(&copy).unwrap();
+    for file in second.join("t-0").read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    cluster.produce_until_accepted("t", "not copied", 100).await;
+    std::fs::rename(copy, first.join("t-0.0123456789abcdef0123456789abcdef-future")).unwrap();
+
+    for _ in 0..2 {
+        restart_with(&mut cluster, std::slice::from_ref(&first)).await;
+        assert_eq!(cluster.strays(1).await.len(), 1);
+        assert_offline(&cluster).await;
+    }
+    restart_with(&mut cluster, &[first, second]).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "not copied", "new"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unclean_election_starts_it_empty_and_the_directory_is_forgotten() {
     let (mut cluster, _disks, [first, second]) = with_a_topic_on_each_disk().await;
     restart_with(&mut cluster, std::slice::from_ref(&first)).await;

@@ -143,6 +143,14 @@ impl ReplicaManager {
             return true;
         }
         let assigned = wanted.directory_of(me);
+        // Any stray counts as the own one of a LOST replica. But the copy of an interrupted move, or an earlier log,
+        // lacks records that are in the removed directory.
+        if assigned == Some(DirectoryId::LOST)
+            && self.may_be_in_removed_directory(wanted)
+            && !self.allows_loss(image, name)
+        {
+            return true;
+        }
         let problem = if let Some(stray) = self.best_stray(name, self.own_strays(id, assigned)).await {
             tracing::info!(partition = %name, path = %stray.path.display(), "adopting a stray log");
             let config = self.topic_config(name.topic.as_str(), image).0;
