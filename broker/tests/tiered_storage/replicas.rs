@@ -191,3 +191,31 @@ async fn a_follower_that_fell_behind_uploads_what_the_store_has_lost_before_it_d
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..24));
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removed_directory_keeps_a_tiered_partition_offline_until_its_local_records_are_given_up() {
+    let (store, other) = (Store::new(), tempfile::tempdir().unwrap());
+    let mut cluster = store.start(2).await;
+    write_offloaded(&cluster, "t", &[2], 3).await;
+    let (own, other) = (disk(&cluster, 2).path().display().to_string(), other.path().display().to_string());
+    let both = format!("{own},{other}");
+    let restart_with = async |cluster: &mut Cluster, directories: &String| {
+        cluster.stop_member(2).await;
+        cluster.member(2).set("log.dirs", directories.clone());
+        cluster.start_member(2).await;
+    };
+    restart_with(&mut cluster, &both).await;
+
+    restart_with(&mut cluster, &other).await;
+    cluster.until_partition("it is offline", "t", |it| it.offline_replicas.len() == 1).await;
+    assert!(!std::path::Path::new(&other).join("t-0").exists());
+    restart_with(&mut cluster, &both).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "12", 100).await.unwrap(), 12);
+
+    restart_with(&mut cluster, &other).await;
+    alter(&cluster, "t", &[("unclean.leader.election.enable", "true")]).await.unwrap();
+    append(&cluster, "t", 13..14).await;
+    let found = consume(&cluster, "t").await;
+    assert!(found.starts_with(&Vec::from_iter(0..8)) && found.ends_with(&[13]), "{found:?}");
+    cluster.stop().await;
+}

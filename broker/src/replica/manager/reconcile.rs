@@ -153,7 +153,7 @@ impl ReplicaManager {
             if !has_log && !self.adopt_stray(&id, partition, &image).await {
                 return;
             }
-            if self.logs.contains(name) || self.may_create_log(&id, partition, &image).await {
+            if self.logs.contains(name) || self.may_create_log(&id, partition, &image) {
                 self.host(id, partition, &image).await;
             }
         }

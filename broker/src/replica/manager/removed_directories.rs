@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use metadata::image::ConfigResource;
 use metadata::{MetadataImage, PartitionImage};
-use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
+use wire::ids::{DirectoryId, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
 use super::reconcile::RETRY_DELAY;
@@ -18,7 +18,7 @@ pub(crate) type RemovedDirectories = Box<dyn FnOnce() + Send>;
 
 impl ReplicaManager {
     /// Whether a replica that has no log may get an empty one.
-    pub(super) async fn may_create_log(
+    pub(super) fn may_create_log(
         &self,
         id: &TopicIdPartition,
         wanted: &PartitionImage,
@@ -28,19 +28,13 @@ impl ReplicaManager {
         if !self.may_be_in_removed_directory(wanted) || self.allows_loss(image, name) {
             return true;
         }
-        let stored = self.stored(id, image, Offset(0)).await;
-        if matches!(stored, Ok(Some(_))) {
-            return true;
-        }
         let assigned = wanted.directory_of(self.node_id());
-        if let Err(error) = stored {
-            self.retry_offline(id, assigned, &error.into()).await;
-        } else if assigned != Some(DirectoryId::LOST) || !*self.ready.borrow() {
+        if assigned != Some(DirectoryId::LOST) || !*self.ready.borrow() {
             tracing::error!(
                 partition = %name,
                 "replica is offline: its log may be in a directory that was removed from log.dirs or is not mounted, \
                  and no other replica leads. Add or mount the directory again, or set {UNCLEAN_ELECTION}=true on the \
-                 topic to start it empty"
+                 topic to give up its local records"
             );
             self.report_offline(id, assigned);
         }

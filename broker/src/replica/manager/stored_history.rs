@@ -145,7 +145,7 @@ impl ReplicaManager {
     }
 
     /// The partition's remote log, if it is tiered and the store has or had records at `from` or later.
-    pub(super) async fn stored(
+    async fn stored(
         &self,
         id: &TopicIdPartition,
         image: &MetadataImage,
@@ -159,7 +159,7 @@ impl ReplicaManager {
         Ok(tier.inspect(topic_id, index).await?.filter(|stored| stored.history.end > from))
     }
 
-    pub(super) async fn retry_offline(
+    async fn retry_offline(
         &self,
         id: &TopicIdPartition,
         assigned: Option<DirectoryId>,
