@@ -53,12 +53,17 @@ impl ReplicaManager {
     ) -> bool {
         let me = self.node_id();
         let assigned = wanted.directory_of(me);
+        let is_waiting = assigned == Some(DirectoryId::LOST) && is_replacement(partition);
         // A leader from the ISR or the ELR has every committed record.
         let is_last_resort = match wanted.leader {
             Some(leader) => leader == me && wanted.recovering && partition.leading(|_| ()).is_none(),
-            None => assigned == Some(DirectoryId::LOST) && is_replacement(partition),
+            None => is_waiting,
         };
-        let continued = if !is_last_resort {
+        let continued = if !is_last_resort && is_waiting && wanted.recovering {
+            // The leader may be waiting for the store too. If this replica came online meanwhile, they would be
+            // elected in turn for as long as the store fails.
+            self.stored(partition.id(), image, Offset(0)).await.map(drop).map_err(Into::into)
+        } else if !is_last_resort {
             Ok(())
         } else if is_replacement(partition) {
             self.continue_replacement(partition, image).await
