@@ -82,11 +82,20 @@ impl Controllers {
     /// # Errors
     /// When there is no response. The request may still have taken effect.
     pub async fn call<R: Request>(&self, request: R) -> Result<R::Response, ControllerError> {
+        self.call_within(request, TIMEOUT).await
+    }
+
+    /// Like [`call`](Self::call), but waits up to `max_wait` for the response.
+    pub(crate) async fn call_within<R: Request>(
+        &self,
+        request: R,
+        max_wait: Duration,
+    ) -> Result<R::Response, ControllerError> {
         let address = self.address().await.ok_or(ControllerError::Unknown)?;
         let exchange = async {
             let connected = tokio::time::timeout(TIMEOUT, self.connected(&address)).await;
             let client = connected.map_err(|_| ControllerError::Timeout(Arc::clone(&address)))??;
-            call_with_timeout(Arc::clone(&address), &client, request, TIMEOUT).await
+            call_with_timeout(Arc::clone(&address), &client, request, max_wait).await
         };
         let response = self.unless_replaced(&address, exchange).await;
         // Whoever holds the lock is about to replace the connection, or will time out on it too.

@@ -135,6 +135,15 @@ async fn set_long_values(broker: &Process, topics: usize, value: String) -> i16 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_forwarded_request_waits_for_a_slow_controller() {
+    let [controller, broker] = started(["controller", "broker"], &[]).await;
+    let slow = Rule::new("slow", Effect::DelayMs(6000)).on([Operation::Fsync, Operation::Fdatasync]);
+    controller.disk.faults().add(slow).unwrap();
+    create(&broker, "t", 1, &[]).await.unwrap();
+    assert!(controller.disk.faults().wait_for_hits("slow", 1, std::time::Duration::ZERO));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn writes_wait_for_the_snapshot_of_a_slow_and_full_disk() {
     let [controller, broker] = started(["controller", "broker"], &[]).await;
     for number in 0..40 {

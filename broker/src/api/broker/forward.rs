@@ -21,6 +21,8 @@ use crate::network::{Answer, Backoff, Principal, RequestContext};
 
 /// The time to wait for a new active controller.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Kafka's default for `controller.socket.timeout.ms`. A client cannot tell whether a request that timed out took effect.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ForwardError {
@@ -79,7 +81,7 @@ async fn forward<R: Request>(
         let result = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
             controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
         } else {
-            controllers.call(envelope.clone()).await
+            controllers.call_within(envelope.clone(), RESPONSE_TIMEOUT).await
         };
         // Retry only if the controller has certainly not processed the request.
         match result {
