@@ -57,7 +57,7 @@ async fn the_partition_is_offline_until_its_directory_returns() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_copy_of_an_interrupted_move_does_not_take_its_place() {
-    let (mut cluster, _disks, [first, second]) = with_a_topic_on_each_disk().await;
+    let (mut cluster, disks, [first, second]) = with_a_topic_on_each_disk().await;
     let copy = first.join("copy");
     std::fs::create_dir(&copy).unwrap();
     for file in second.join("t-0").read_dir().unwrap().map(Result::unwrap) {
@@ -71,7 +71,16 @@ async fn the_copy_of_an_interrupted_move_does_not_take_its_place() {
         assert_eq!(cluster.strays(1).await.len(), 1);
         assert_offline(&cluster).await;
     }
-    restart_with(&mut cluster, &[first, second]).await;
+    let both = [first, second];
+    let broken = Rule::new("broken", Effect::Errno(ErrorNumber(Errno::IO)));
+    disks[1].faults().add(broken.on([Operation::Open, Operation::Create, Operation::Readdir])).unwrap();
+    restart_with(&mut cluster, &both).await;
+    assert_offline(&cluster).await;
+    assert_eq!(cluster.strays(1).await.len(), 1);
+
+    cluster.stop_member(1).await;
+    disks[1].faults().clear();
+    cluster.start_member(1).await;
     cluster.produce_until_accepted("t", "new", 100).await;
     assert_eq!(cluster.read_all("t").await, ["old", "not copied", "new"]);
     cluster.stop().await;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use metadata::{MetadataImage, PartitionImage};
-use storage::{DirectoryUnavailable, LogIdentity, Stray};
+use storage::{DirectoryUnavailable, LogIdentity, State, Stray};
 use wire::ids::{DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
@@ -144,12 +144,12 @@ impl ReplicaManager {
         }
         let assigned = wanted.directory_of(me);
         // Any stray counts as the own one of a LOST replica. But the copy of an interrupted move, or an earlier log,
-        // lacks records that are in the removed directory.
-        if assigned == Some(DirectoryId::LOST)
-            && self.may_be_in_removed_directory(wanted)
-            && !self.allows_loss(image, name)
-        {
-            return true;
+        // lacks records that are in an offline or removed directory.
+        if assigned == Some(DirectoryId::LOST) {
+            let has_offline = self.logs.directories().iter().any(|it| it.state == State::Offline);
+            if has_offline || self.waits_for_removed_directory(name, wanted, image) {
+                return true;
+            }
         }
         let problem = if let Some(stray) = self.best_stray(name, self.own_strays(id, assigned)).await {
             tracing::info!(partition = %name, path = %stray.path.display(), "adopting a stray log");

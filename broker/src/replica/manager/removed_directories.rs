@@ -25,7 +25,7 @@ impl ReplicaManager {
         image: &MetadataImage,
     ) -> bool {
         let name = &id.topic_partition;
-        if !self.may_be_in_removed_directory(wanted) || self.allows_loss(image, name) {
+        if !self.waits_for_removed_directory(name, wanted, image) {
             return true;
         }
         let assigned = wanted.directory_of(self.node_id());
@@ -39,6 +39,15 @@ impl ReplicaManager {
             self.report_offline(id, assigned);
         }
         false
+    }
+
+    pub(super) fn waits_for_removed_directory(
+        &self,
+        name: &TopicPartition,
+        wanted: &PartitionImage,
+        image: &MetadataImage,
+    ) -> bool {
+        self.may_be_in_removed_directory(wanted) && !self.allows_loss(image, name)
     }
 
     /// Whether the only records may be in a directory that has left `log.dirs`.
