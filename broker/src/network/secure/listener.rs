@@ -30,6 +30,18 @@ pub(crate) struct ListenerSecurity {
     pub(in crate::network) failures: AtomicU64,
 }
 
+/// The result of reloading each part of a listener's settings.
+pub(super) struct Reloaded {
+    pub(super) sasl: Result<(), SecurityError>,
+    pub(super) tls: Result<(), SecurityError>,
+}
+
+impl Reloaded {
+    pub(super) fn error(&self) -> Option<&SecurityError> {
+        self.sasl.as_ref().and(self.tls.as_ref()).err()
+    }
+}
+
 impl ListenerSecurity {
     pub(super) async fn load(
         usage: Usage,
@@ -76,12 +88,6 @@ impl ListenerSecurity {
         Ok((self.tls_source(properties).await?, Sasl::source(properties, &self.usage)))
     }
 
-    /// Whether the TLS settings in use are other than those of `properties`.
-    pub(super) async fn has_outdated_tls(&self, properties: &Properties) -> bool {
-        let Some(tls) = self.current().tls else { return false };
-        !self.tls_source(properties).await.is_ok_and(|source| source == tls.source)
-    }
-
     async fn tls_source(&self, properties: &Properties) -> Result<Source, SecurityError> {
         let own = listener_properties(properties, &self.usage.name, self.usage.protocol);
         Ok(tokio::task::spawn_blocking(move || Source::read(&own)).await??)
@@ -95,8 +101,8 @@ impl ListenerSecurity {
         store: &Arc<CredentialStore>,
         have_served: bool,
     ) -> Result<Loaded, SecurityError> {
-        let (loaded, result) = self.prepare_each(properties, store, have_served).await;
-        result.map(|()| loaded)
+        let (loaded, Reloaded { sasl, tls }) = self.prepare_each(properties, store, have_served).await;
+        sasl.and(tls).map(|()| loaded)
     }
 
     /// Like [`prepare`](Self::prepare), but keeps the present settings only for the part that fails, so that an
@@ -106,11 +112,11 @@ impl ListenerSecurity {
         properties: &Properties,
         store: &Arc<CredentialStore>,
         have_served: bool,
-    ) -> (Loaded, Result<(), SecurityError>) {
+    ) -> (Loaded, Reloaded) {
         let mut loaded = self.current();
         let sasl = self.reload_sasl(&mut loaded.sasl, properties, store).await;
         let tls = self.reload_tls(&mut loaded.tls, properties, have_served).await;
-        (loaded, sasl.and(tls))
+        (loaded, Reloaded { sasl, tls })
     }
 
     async fn reload_sasl(

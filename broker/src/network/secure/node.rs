@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::listener::ListenerSecurity;
+use super::listener::{ListenerSecurity, Reloaded};
 use super::{SecurityError, Usage};
 use crate::config::{
     BrokerConfig, ConfigError, Levels, NodeConfig, SecurityProtocol, check_client_auth, check_enforced,
@@ -176,8 +176,7 @@ impl NodeSecurity {
         for listener in self.all() {
             let name = &listener.usage.name;
             let has_served = self.is_controller(name);
-            self.reload_one(&listener, levels, has_served).await;
-            if listener.has_outdated_tls(&security_properties(levels)).await {
+            if self.reload_one(&listener, levels, has_served).await.tls.is_err() {
                 // The dynamic trust store may admit fewer clients, so try it with the static key store.
                 let mut levels = levels.clone();
                 levels
@@ -195,18 +194,18 @@ impl NodeSecurity {
         }
     }
 
-    async fn reload_one(&self, listener: &ListenerSecurity, levels: &Levels, has_served: bool) -> bool {
+    async fn reload_one(&self, listener: &ListenerSecurity, levels: &Levels, has_served: bool) -> Reloaded {
         let name = &listener.usage.name;
-        let (loaded, result) =
+        let (loaded, reloaded) =
             listener.prepare_each(&security_properties(levels), self.store(name), has_served).await;
         listener.replace(loaded);
-        let Err(error) = result else {
+        if let Some(error) = reloaded.error() {
+            tracing::error!(listener = name, %error, "keeping the previous security settings");
+            self.reload_failures.lock().insert(name.clone(), error.to_string());
+        } else {
             self.reload_failures.lock().remove(name);
-            return true;
-        };
-        tracing::error!(listener = name, %error, "keeping the previous security settings");
-        self.reload_failures.lock().insert(name.clone(), error.to_string());
-        false
+        }
+        reloaded
     }
 
     /// The listeners that run with other settings than those configured.
@@ -228,7 +227,7 @@ impl NodeSecurity {
                 let name = &listener.usage.name;
                 let Ok(sources) = listener.sources(&security_properties(&levels)).await else { return };
                 let has_failed = failed.get(name).is_some_and(|(known, _)| *known == sources);
-                if !has_failed && !self.reload_one(&listener, &levels, true).await {
+                if !has_failed && self.reload_one(&listener, &levels, true).await.error().is_some() {
                     failed.insert(name.clone(), (sources, Instant::now()));
                 }
             }
