@@ -6,7 +6,7 @@ use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::{Cluster, fetch, until};
 use crate::disk_pressure::support::start_with_two_disks;
 
 async fn restart_with(cluster: &mut Cluster, directories: &[PathBuf]) {
@@ -26,6 +26,13 @@ async fn with_a_topic_on_each_disk() -> (Cluster, [QuotaDir; 2], [PathBuf; 2]) {
     }
     let paths = disks.each_ref().map(|disk| disk.path().to_owned());
     (cluster, disks, paths)
+}
+
+fn copy_log(from: &Path, to: &Path) {
+    std::fs::create_dir(to).unwrap();
+    for file in from.read_dir().unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
 }
 
 async fn assert_offline(cluster: &Cluster) {
@@ -59,10 +66,7 @@ async fn the_partition_is_offline_until_its_directory_returns() {
 async fn the_copy_of_an_interrupted_move_does_not_take_its_place() {
     let (mut cluster, disks, [first, second]) = with_a_topic_on_each_disk().await;
     let copy = first.join("copy");
-    std::fs::create_dir(&copy).unwrap();
-    for file in second.join("t-0").read_dir().unwrap().map(Result::unwrap) {
-        std::fs::copy(file.path(), copy.join(file.file_name())).unwrap();
-    }
+    copy_log(&second.join("t-0"), &copy);
     cluster.produce_until_accepted("t", "not copied", 100).await;
     std::fs::rename(copy, first.join("t-0.0123456789abcdef0123456789abcdef-future")).unwrap();
 
@@ -83,6 +87,40 @@ async fn the_copy_of_an_interrupted_move_does_not_take_its_place() {
     cluster.start_member(1).await;
     cluster.produce_until_accepted("t", "new", 100).await;
     assert_eq!(cluster.read_all("t").await, ["old", "not copied", "new"]);
+    cluster.stop().await;
+}
+
+/// Stops the replicas, deletes the log of broker 2, and waits until it has adopted a stray that lacks the second record.
+async fn with_an_old_stray_in_place_of_the_log(replicas: &[i32]) -> Cluster {
+    let mut cluster = Cluster::start(3).await;
+    let disk = cluster.member(2).disk.path().to_owned();
+    cluster.create_topic_on("t", replicas).await;
+    cluster.produce_until_accepted("t", "old", 100).await;
+    copy_log(&disk.join("t-0"), &disk.join("t-0.0123456789abcdef0123456789abcdef-stray"));
+    cluster.produce_until_accepted("t", "not copied", 100).await;
+    cluster.stop_member(3).await;
+    cluster.stop_member(2).await;
+    std::fs::remove_dir_all(disk.join("t-0")).unwrap();
+    cluster.start_member(2).await;
+    until("the stray is adopted", async || disk.join("t-0").exists()).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_stray_does_not_make_the_other_replica_truncate() {
+    let mut cluster = with_an_old_stray_in_place_of_the_log(&[2, 3]).await;
+    cluster.start_member(3).await;
+    cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    let leader = cluster.client(cluster.partition("t", 1).await.unwrap().leader_id.0).await;
+    until("the leader has no damage", async || fetch(&leader, "t", 1).await.error_code == 0).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "not copied"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_stray_of_the_only_replica_uses_no_offset_again() {
+    let cluster = with_an_old_stray_in_place_of_the_log(&[2]).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "new", 100).await.unwrap(), 2);
     cluster.stop().await;
 }
 

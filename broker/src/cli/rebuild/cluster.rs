@@ -118,7 +118,9 @@ impl<'a> Brokers<'a> {
         while let Some(StrayLog { broker, path, .. }) = self.strays().await?.into_iter().find(is_pending) {
             ensure!(
                 tokio::time::Instant::now() < deadline,
-                "broker {broker} has not adopted {} yet: see its log",
+                "broker {broker} has not adopted {} yet: see its log. It waits while an offline or removed log directory \
+                 may have the partition's later records. To give those up, take the directory out of log.dirs, \
+                 and set unclean.leader.election.enable=true on the topic",
                 path.display()
             );
             tokio::time::sleep(Duration::from_millis(50)).await;

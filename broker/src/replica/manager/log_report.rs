@@ -23,7 +23,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for resending reports. The controller keeps them only in memory, so a failover loses them.
 const REPEAT: Duration = Duration::from_secs(1);
 
-/// Builds the start-up report to the controller: the replicas that it could elect but whose logs are missing.
+/// Builds the start-up report to the controller: the replicas that it could elect but whose logs are missing. That
+/// includes those that are about to adopt a stray, which may be an old or partial copy.
 fn missing(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     let is_counted_on = |partition: &PartitionImage| {
         [&partition.isr, &partition.eligible, &partition.last_eligible].iter().any(|set| set.contains(&me))
@@ -37,7 +38,7 @@ fn missing(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<Lo
 /// Builds the report to the controller of this broker's log ends for replicated partitions that have no leader.
 fn leaderless(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     let state = |id: &TopicIdPartition, assigned| match logs.state(id, assigned)? {
-        LogState::Missing => logs.resolve_missing(id),
+        LogState::Missing => logs.resolve_missing(id, assigned),
         state => Some(state),
     };
     collect(needing_reports(image, me), me, state)
@@ -115,7 +116,6 @@ impl<'a> StoredLogs<'a> {
         Some(match self.manager.logs.get(name) {
             Some(log) if self.is_replica(&log) => LogState::Open(log_end(&log)),
             None if exists || self.may_be_offline(assigned) => LogState::Unreadable,
-            _ if self.may_be_stray(id, assigned) => LogState::Unreadable,
             _ => LogState::Missing,
         })
     }
@@ -129,8 +129,11 @@ impl<'a> StoredLogs<'a> {
     }
 
     /// The state to report for a leaderless partition whose log is missing; `None` while it may still be recovered.
-    fn resolve_missing(&self, id: &TopicIdPartition) -> Option<LogState> {
+    fn resolve_missing(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState> {
         let name = &id.topic_partition;
+        if self.may_be_stray(id, assigned) {
+            return Some(LogState::Unreadable);
+        }
         // Wait for a pending reconciliation, which may still recover the log by repairing its topic id or adopting
         // a stray.
         if self.manager.reconciling().contains_key(name) {

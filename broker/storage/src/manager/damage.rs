@@ -27,4 +27,13 @@ impl LogManager {
             None => Ok(()),
         }
     }
+
+    /// Does the same for the offsets after the end of a stray that has taken the place of a missing directory.
+    pub(super) async fn restore_lost_end(&self, partition: &TopicPartition) {
+        let Some(log) = self.get(partition) else { return };
+        let Some(offsets) = self.logs.vanished.lock().remove(partition) else { return };
+        if let Err(error) = log.lose_until(offsets.recovery_point).await {
+            tracing::error!(%partition, %error, "cannot record the loss of a partition's directory");
+        }
+    }
 }
