@@ -1,17 +1,20 @@
 //! Tests that the controllers refuse new metadata while their full disks still have room to delete some.
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, IncrementalAlterConfigsRequest, TopicName,
+    AlterPartitionReassignmentsRequest, IncrementalAlterConfigsRequest, MetadataRequest, TopicName,
 };
-use quotafs::fault::{Effect, Operation, Rule};
+use quotafs::fault::{Effect, Only, Operation, Rule};
 use rustix::process::Signal;
 
 use super::requests::*;
 use super::{BOTH, MIB};
+use crate::cluster::until;
 use crate::disk_pressure::support::leave_free;
 use crate::monitoring::process::{Process, cluster, started};
 
@@ -141,6 +144,22 @@ async fn a_forwarded_request_waits_for_a_slow_controller() {
     controller.disk.faults().add(slow).unwrap();
     create(&broker, "t", 1, &[]).await.unwrap();
     assert!(controller.disk.faults().wait_for_hits("slow", 1, std::time::Duration::ZERO));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn auto_creation_as_the_client_does_not_wait_for_a_slow_controller() {
+    let acls = [
+        ("KAFKA_AUTHORIZER_CLASS_NAME", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("KAFKA_SUPER_USERS", "User:ANONYMOUS"),
+    ];
+    let [controller, broker] = started(["controller", "broker"], &acls).await;
+    let slow = Rule::new("slow", Effect::DelayMs(15_000)).on([Operation::Fsync, Operation::Fdatasync]);
+    controller.disk.faults().add(slow.only(Only { nth: Some(1), ..Only::default() })).unwrap();
+    let topic = MetadataRequestTopic::default().with_name(Some(TopicName("t".into())));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+    let response = broker.client().await.call(request).await.unwrap();
+    assert!(ResponseError::try_from_code(response.topics[0].error_code).unwrap().is_retriable());
+    until("it has given up", async || broker.log().contains("cannot auto-create topics")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
