@@ -12,9 +12,8 @@ use super::tiered::*;
 use crate::cluster::{Cluster, fetch, until};
 use crate::disk_pressure::support::*;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn after_an_unclean_election_only_the_new_leaders_records_are_served() {
-    let store = Store::new();
+/// Stops broker 3 at 6 records. Broker 2 then gets 20, and the store 16.
+async fn with_a_stale_follower(store: &Store) -> Cluster {
     let mut cluster = store.start(3).await;
     write(&cluster, "t", &[2, 3], 0).await;
     alter(&cluster, "t", &OFFLOAD).await.unwrap();
@@ -23,11 +22,46 @@ async fn after_an_unclean_election_only_the_new_leaders_records_are_served() {
     cluster.stop_member(3).await;
     append(&cluster, "t", 106..120).await;
     store.until_segments(4).await;
-    cluster.stop_member(2).await;
+    cluster
+}
 
+async fn elect_the_stale_follower(cluster: &mut Cluster) {
+    cluster.stop_member(2).await;
     cluster.start_member(3).await;
-    alter(&cluster, "t", &[("unclean.leader.election.enable", "true")]).await.unwrap();
-    append(&cluster, "t", 6..30).await;
+    alter(cluster, "t", &[("unclean.leader.election.enable", "true")]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_an_unclean_election_the_new_leader_continues_after_the_remote_records() {
+    let store = Store::new();
+    let mut cluster = with_a_stale_follower(&store).await;
+    elect_the_stale_follower(&mut cluster).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "116", 100).await.unwrap(), 16);
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter((0..6).chain(106..117)));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_an_unclean_election_the_new_leader_keeps_records_that_the_store_has_deleted() {
+    let store = Store::new();
+    let mut cluster = with_a_stale_follower(&store).await;
+    delete_before(&cluster, "t", 6).await;
+    store.until_segments(3).await;
+    elect_the_stale_follower(&mut cluster).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "6", 100).await.unwrap(), 6);
+    assert_eq!(fetch(&cluster.client(3).await, "t", 4).await.error_code, 0);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_an_unclean_election_without_the_store_only_the_new_leaders_records_are_served() {
+    let store = Store::new();
+    let mut cluster = with_a_stale_follower(&store).await;
+    store.inject(Effect::Errno(ErrorNumber(Errno::IO)), [Operation::Read]);
+    elect_the_stale_follower(&mut cluster).await;
+    append(&cluster, "t", 6..7).await;
+    store.repair();
+    append(&cluster, "t", 7..30).await;
     until_local_segments(&cluster, 3, "t", 1).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..30));
 

@@ -142,12 +142,13 @@ pub(crate) async fn until_offset(cluster: &Cluster, id: i32, topic: &str, timest
 }
 
 pub(crate) async fn delete_before(cluster: &Cluster, topic: &str, offset: i64) {
+    let leader = cluster.partition(topic, 1).await.unwrap().leader_id.0;
     let partitions = vec![DeleteRecordsPartition::default().with_offset(offset)];
     let topic = DeleteRecordsTopic::default()
         .with_name(TopicName(topic.to_owned().into()))
         .with_partitions(partitions);
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
-    let response = cluster.client(1).await.call(request).await.unwrap();
+    let response = cluster.client(leader).await.call(request).await.unwrap();
     assert_eq!(
         (response.topics[0].partitions[0].error_code, response.topics[0].partitions[0].low_watermark),
         (0, offset)

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use metadata::{MetadataImage, PartitionImage};
 use storage::{History, PartitionLog, ProducerSnapshot};
-use tiered::{RemoteError, StoredPartition, Tier};
-use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition, TopicName};
+use tiered::{RemoteError, RemoteLog, StoredPartition, Tier};
+use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicName};
 
 use super::ReplicaManager;
 use super::damage::STORE_TIMEOUT;
@@ -101,7 +101,7 @@ impl ReplicaManager {
     }
 
     /// This is every start of a partition's only replica after a crash, so a failing store must not stop it. It fails
-    /// only once the store has shown that it has later records.
+    /// only once the store has shown that it has later records, and the topic does not allow unclean elections.
     async fn continue_stale(
         &self,
         partition: &Arc<Partition>,
@@ -110,9 +110,6 @@ impl ReplicaManager {
     ) -> anyhow::Result<()> {
         let name = partition.name();
         let Some(tier) = self.tier_of(image, &name.topic) else { return Ok(()) };
-        if self.allows_loss(image, name) {
-            return Ok(());
-        }
         let own_end = partition.log().end_offset();
         let reaches = tier.reaches(partition.id().topic_id, name.partition, own_end);
         match tokio::time::timeout(STORE_TIMEOUT, reaches).await {
@@ -126,6 +123,9 @@ impl ReplicaManager {
 
         let Some(remote) = partition.remote_log() else { return Ok(()) };
         partition.stop_following().await;
+        if self.allows_loss(image, name) {
+            return continue_at_once(partition, &remote, wanted.leader_epoch).await;
+        }
         let directory = Some(partition.log().directory());
         let own = self.logs.directories().into_iter().find(|it| it.id == directory);
         let room_bytes = own.map_or(0, |it| it.usable_bytes / 2);
@@ -205,6 +205,25 @@ fn is_replacement(partition: &Partition) -> bool {
 fn is_blank(log: &PartitionLog) -> bool {
     let has_no_history = log.latest_epoch().is_none() && log.size_bytes() == 0;
     log.end_offset() == Offset(0) || (has_no_history && log.start_offset() == log.end_offset())
+}
+
+/// For a topic that has chosen availability: continues after the remote records only if that needs no download, and
+/// costs no local record.
+async fn continue_at_once(
+    partition: &Partition,
+    remote: &RemoteLog,
+    epoch: LeaderEpoch,
+) -> anyhow::Result<()> {
+    match tokio::time::timeout(STORE_TIMEOUT, remote.catch_up(epoch, 0)).await {
+        Ok(Ok(None)) => Ok(()),
+        Ok(Ok(Some(restart))) if restart.history.start <= partition.log().local_start_offset() => {
+            continue_after(partition, restart.history, restart.producers).await
+        }
+        _ => {
+            tracing::warn!(partition = %partition.name(), "leading without the later records in remote storage");
+            Ok(())
+        }
+    }
 }
 
 async fn continue_after(
