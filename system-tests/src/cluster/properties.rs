@@ -13,6 +13,7 @@ pub(super) const CLIENT_PORT: u16 = 29_092;
 pub(super) const CONTROLLER_PORT: u16 = 29_093;
 /// The port of the replication listener, if that is separate from the client listener.
 pub(super) const INTERNAL_PORT: u16 = 29_094;
+const OPERATOR_PORT: u16 = 29_099;
 
 /// The contents of a `server.properties`.
 pub(super) type Properties = BTreeMap<String, String>;
@@ -127,10 +128,22 @@ pub(super) fn add_internal_listener(all: &mut Properties, address: IpAddr) {
     }
     append(all, "listener.security.protocol.map", "INTERNAL:PLAINTEXT");
     if all.get("process.roles").is_some_and(|roles| roles != Role::Controller.name()) {
-        let listener = format!("INTERNAL://{}", SocketAddr::new(address, INTERNAL_PORT));
-        append(all, "listeners", &listener);
-        append(all, "advertised.listeners", &listener);
+        add_listener(all, "INTERNAL", SocketAddr::new(address, INTERNAL_PORT));
     }
+}
+
+/// Adds a listener for the broker's own commands, and returns its address. They follow the advertised addresses, so
+/// they cannot use TLS on a listener that is behind a plaintext proxy.
+pub(super) fn add_operator_listener(all: &mut Properties, address: IpAddr) -> SocketAddr {
+    let address = SocketAddr::new(address, OPERATOR_PORT);
+    add_listener(all, "OPERATOR", address);
+    address
+}
+
+fn add_listener(all: &mut Properties, name: &str, address: SocketAddr) {
+    let listener = format!("{name}://{address}");
+    append(all, "listeners", &listener);
+    append(all, "advertised.listeners", &listener);
 }
 
 /// Moves the listener at `front` to another port, so that a proxy can listen at `front`. The node keeps advertising

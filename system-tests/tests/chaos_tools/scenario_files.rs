@@ -74,8 +74,18 @@ fn conditions_come_true_after_their_causes() -> anyhow::Result<()> {
 
 #[test]
 fn the_operator_follows_the_runbooks_and_the_advice() -> anyhow::Result<()> {
+    follow_the_runbooks_and_the_advice(&[])
+}
+
+#[test]
+fn the_operator_follows_them_with_sasl_ssl_and_acls() -> anyhow::Result<()> {
+    follow_the_runbooks_and_the_advice(&["--secure"])
+}
+
+fn follow_the_runbooks_and_the_advice(options: &[&str]) -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
-    let (code, text) = run(directory.path(), &["run", &format!("{CRATE}/tests/fixtures/operator.toml")])?;
+    let file = format!("{CRATE}/tests/fixtures/operator.toml");
+    let (code, text) = run(directory.path(), &[&["run", &file], options].concat())?;
     assert_eq!(code, Some(0));
     for done in
         ["ran --drop-damaged for flood-0", "ran --confirm-removal for flood-0", "followed \"Delete flood"]

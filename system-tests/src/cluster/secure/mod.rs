@@ -11,7 +11,9 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use rustls::ClientConfig;
 
 use super::Node;
-use super::properties::{Properties, add_internal_listener, move_behind_proxy, to_text};
+use super::properties::{
+    Properties, add_internal_listener, add_operator_listener, move_behind_proxy, to_text,
+};
 use crate::protocol::{CLIENT_ID, security};
 use crate::proxy::Proxy;
 use crate::proxy::tls::Tls;
@@ -64,7 +66,8 @@ impl Security {
             if let Some(back) = move_behind_proxy(&mut node.settings, address) {
                 security.forward(SocketAddr::new(address.ip(), forwarder_port), back)?;
                 let client = to_text(&operator_properties(&trust_store, &security.secret));
-                node.command_config = Some((back, node.host.write("operator.properties", &client)?));
+                let commands = add_operator_listener(&mut node.settings, address.ip());
+                node.command_config = Some((commands, node.host.write("operator.properties", &client)?));
             }
             node.write_properties()?;
         }
@@ -112,12 +115,15 @@ fn secure_listeners(all: &mut Properties, key_store: &str, trust_store: &str, se
     }
     let users = [NODE, OPERATOR, APPLICATION, UNPRIVILEGED];
     let users = users.map(|user| format!("user_{user}=\"{}\"", password_of(user, secret))).join(" ");
-    for listener in ["client", "internal", "controller"] {
+    for listener in ["client", "operator", "internal", "controller"] {
         let key = format!("listener.name.{listener}.plain.sasl.jaas.config");
         all.insert(key, format!("{} {users};", login(NODE, secret)));
     }
     let settings = [
-        ("listener.security.protocol.map", "CLIENT:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL"),
+        (
+            "listener.security.protocol.map",
+            "CLIENT:SASL_SSL,OPERATOR:SASL_SSL,INTERNAL:SASL_SSL,CONTROLLER:SASL_SSL",
+        ),
         ("ssl.keystore.type", "PEM"),
         ("ssl.keystore.location", key_store),
         ("ssl.truststore.type", "PEM"),
