@@ -5,6 +5,7 @@ use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::{
     ApiKey, ConsumerGroupHeartbeatRequest, ShareGroupHeartbeatRequest, TopicName,
 };
+use wire::ids::TopicId;
 use wire::messages::streams::{StreamsGroupHeartbeatRequest, Subtopology, TaskIds, Topology};
 
 use super::Member;
@@ -97,6 +98,9 @@ pub(super) async fn of_share(
         .with_member_epoch(if leaves { -1 } else { member.epoch })
         .with_subscribed_topic_names(Some(vec![session.topic_name(session.client.topic)]));
     let response = session.call(node, request, 1..=1, 0).await?;
+    if let Some(assignment) = &response.assignment {
+        member.topic_id = assignment.topic_partitions.first().map(|topic| TopicId(topic.topic_id));
+    }
     let partitions = response
         .assignment
         .map(|it| it.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect());

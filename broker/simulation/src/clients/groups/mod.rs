@@ -6,6 +6,7 @@ mod share;
 
 use kafka_protocol::messages::GroupId;
 use kafka_protocol::protocol::StrBytes;
+use wire::ids::TopicId;
 
 use super::ClientId;
 use super::session::{Coordinator, Session, text};
@@ -22,6 +23,8 @@ pub(super) struct Member {
     rebalance_timeout_ms: i32,
     unknown_topics: usize,
     partitions: Vec<i32>,
+    /// The topic of a share member's partitions. A new topic of that name has no share state until it is assigned.
+    topic_id: Option<TopicId>,
     /// Whether its last heartbeat failed. The next one then has every field, so that it gets the assignment again.
     has_failed: bool,
 }
@@ -42,6 +45,7 @@ impl Member {
             rebalance_timeout_ms,
             unknown_topics,
             partitions: Vec::new(),
+            topic_id: None,
             has_failed: false,
         }
     }

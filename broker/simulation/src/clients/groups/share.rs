@@ -20,6 +20,9 @@ pub(super) async fn consume(session: &mut Session, member: &Member, index: i32) 
     let world = session.world;
     let partition = (session.client.topic, index as usize);
     let assignment = session.assignment(partition).await?;
+    if member.topic_id != Some(TopicId(assignment.topic_id)) {
+        return None;
+    }
     let topics = |acknowledgement_batches| {
         let partitions = vec![SharePartition { partition_index: index, acknowledgement_batches }];
         vec![ShareTopic { topic_id: TopicId(assignment.topic_id), partitions }]
