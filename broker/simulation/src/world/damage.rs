@@ -101,6 +101,9 @@ impl World {
         if damage != Damage::RemoveDerivedFiles {
             self.note_loss(node, true);
         }
+        if damage == Damage::RemoveLog {
+            self.note_abandoned_copy(node, partition);
+        }
         if damage == Damage::ChangeByte {
             let mut health = self.health.borrow_mut();
             health.corrupted.insert(node);
@@ -109,11 +112,27 @@ impl World {
         Some(())
     }
 
+    /// The copy of a move becomes a stray if its source is removed, because no other log of that node has its records.
+    fn note_abandoned_copy(&self, node: NodeId, partition: usize) {
+        let is_copy = |name: &String| name.contains(&format!("-{partition}.")) && name.ends_with("-future");
+        if self.names_in_log_directories(node).iter().any(is_copy) {
+            self.health.borrow_mut().has_abandoned_copy.insert(node);
+        }
+    }
+
+    pub(super) fn names_in_log_directories(&self, node: NodeId) -> Vec<String> {
+        self.disks(node)
+            .into_values()
+            .flat_map(|disk| os::with(|kernel| kernel.disks[disk].list(DATA)))
+            .collect()
+    }
+
     async fn delete_files(&'static self, node: NodeId, place: Place, duration_ms: u64) -> Option<()> {
         let (topic, partition) = self.locate(place)?;
         let (disk, path) = self.find_log(node, &topic, partition)?;
         self.note_loss(node, true);
         os::with(|kernel| apply(&mut kernel.disks[disk], &path, Damage::RemoveLog, &mut kernel.random))?;
+        self.note_abandoned_copy(node, partition);
         clock::sleep(duration_ms).await;
         if self
             .run(ADMIN, &format!("log-dirs --restore --broker {}:{BROKER_PORT}", address(node)))

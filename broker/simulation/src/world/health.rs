@@ -36,6 +36,8 @@ pub(crate) struct Health {
     /// Whether a transaction's marker or its coordinator's state may have been lost.
     pub(super) may_hang: bool,
     pub(super) may_have_strays: bool,
+    /// The nodes that have lost a log while it was moving to another directory.
+    pub(super) has_abandoned_copy: BTreeSet<NodeId>,
     /// Whether a share group may remember a share partition that `__share_group_state` has lost.
     pub(crate) may_lack_share_state: bool,
     pub(super) full_disks: usize,

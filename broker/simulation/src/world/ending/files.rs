@@ -8,7 +8,6 @@ use crate::check::{Kind, report};
 use crate::os::{self, clock};
 use crate::plan::NodeId;
 use crate::world::World;
-use crate::world::nodes::DATA;
 
 impl World {
     /// `ranges` has the offsets that each partition's leader has served last.
@@ -24,12 +23,10 @@ impl World {
             }
         }
         for node in &self.plan.cluster.brokers {
-            let names = self
-                .disks(*node)
-                .into_values()
-                .flat_map(|disk| os::with(|kernel| kernel.disks[disk].list(DATA)));
+            let names = self.names_in_log_directories(*node);
             if let Some(stray) = names.into_iter().find(|name| name.ends_with("-stray"))
                 && !self.health.borrow().may_have_strays
+                && !self.health.borrow().has_abandoned_copy.contains(node)
             {
                 report(
                     Kind::Stray,
