@@ -23,6 +23,8 @@ use crate::network::{Answer, Backoff, Principal, RequestContext};
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Kafka's default for `controller.socket.timeout.ms`. A client cannot tell whether a request that timed out took effect.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The client asks again for a missing topic, and its connection's later requests wait meanwhile.
+const AUTO_CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ForwardError {
@@ -39,7 +41,7 @@ pub(super) async fn handle<R: Request>(
     context: &RequestContext,
     request: R,
 ) -> Answer<R::Response> {
-    match forward(&broker.controllers, context, &request).await {
+    match forward(&broker.controllers, context, &request, RESPONSE_TIMEOUT).await {
         Ok(response) => Answer::Now(response),
         Err(error) => Answer::Disconnect(format!("cannot forward a request to the controller: {error}")),
     }
@@ -54,13 +56,14 @@ pub(super) async fn create_topics_for(
     const VERSION: i16 = 7;
     let context =
         RequestContext { api_key: CreateTopicsRequest::KEY, api_version: VERSION, ..context.clone() };
-    forward(controllers, &context, request).await
+    forward(controllers, &context, request, AUTO_CREATION_TIMEOUT).await
 }
 
 async fn forward<R: Request>(
     controllers: &Controllers,
     context: &RequestContext,
     request: &R,
+    max_wait: Duration,
 ) -> Result<R::Response, ForwardError> {
     let version = context.api_version;
     let header = RequestHeader {
@@ -81,7 +84,7 @@ async fn forward<R: Request>(
         let result = if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&R::KEY) {
             controllers.call_apart(envelope.clone(), VOTER_CHANGE_MAX).await
         } else {
-            controllers.call_within(envelope.clone(), RESPONSE_TIMEOUT).await
+            controllers.call_within(envelope.clone(), max_wait).await
         };
         // Retry only if the controller has certainly not processed the request.
         match result {

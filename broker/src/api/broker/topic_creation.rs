@@ -18,8 +18,6 @@ use crate::replica::saturation::assign_internal;
 
 /// The time for which a request waits for a new topic to get leaders.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time for which a request waits for the controller's response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Asks the controller to create missing topics, and waits until they have leaders. Failures are only logged,
 /// because the client finds the topic missing and retries.
@@ -46,16 +44,13 @@ async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<Str
             None => broker.controllers.call(request).await.map_err(Into::into),
         }
     };
-    // The connection's later requests wait for this one, so do not wait for an election or a slow controller.
+    // The connection's later requests wait for this one, so do not wait for an election.
     let response = tokio::select! {
         biased;
         () = broker.controllers.until_unknown() => {
             return tracing::debug!(?names, "cannot auto-create topics without an active controller");
         }
         response = call => response,
-        () = tokio::time::sleep(RESPONSE_TIMEOUT) => {
-            return tracing::warn!(?names, "cannot auto-create topics: the controller has not responded");
-        }
     };
     let response = match response {
         Ok(response) => response,
