@@ -194,7 +194,10 @@ impl LogManager {
             checkpoint::remove(&path).map(Ok)
         };
         self.with_stray(stray, adopt).await??;
-        self.restore_lost_end(name).await;
+        // The offsets of a missing directory say nothing about another partition's log.
+        if stray.partition == *name {
+            self.restore_lost_end(name).await;
+        }
         Ok(())
     }
 
