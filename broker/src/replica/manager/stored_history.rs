@@ -124,7 +124,7 @@ impl ReplicaManager {
         let Some(remote) = partition.remote_log() else { return Ok(()) };
         partition.stop_following().await;
         if self.allows_loss(image, name) {
-            return continue_at_once(partition, &remote, wanted.leader_epoch).await;
+            return continue_at_once(partition, remote, wanted.leader_epoch).await;
         }
         let directory = Some(partition.log().directory());
         let own = self.logs.directories().into_iter().find(|it| it.id == directory);
