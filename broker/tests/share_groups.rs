@@ -5,16 +5,18 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use crate::one_node::{ask, await_leader, create, format, locate, start, text};
 use broker::node::Node;
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::read_share_group_state_request::{PartitionData, ReadStateData};
 use kafka_protocol::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
 use kafka_protocol::messages::{
     self, AlterShareGroupOffsetsRequest, DescribeConfigsRequest, DescribeConfigsResponse,
-    IncrementalAlterConfigsRequest, ProduceRequest, ShareGroupHeartbeatRequest,
+    IncrementalAlterConfigsRequest, ProduceRequest, ReadShareGroupStateRequest, ShareGroupHeartbeatRequest,
 };
 use uuid::Uuid;
 use wire::batch::BatchBuilder;
@@ -73,6 +75,8 @@ struct Member {
     id: &'static str,
     topic_id: Uuid,
     session_epoch: i32,
+    /// The errors of a partition that count as a fetch without records.
+    retried: &'static [ResponseError],
 }
 
 impl Member {
@@ -85,7 +89,7 @@ impl Member {
             .with_subscribed_topic_names(Some(vec![text(TOPIC)]));
         let joined = ask(&client, request, |response| response.error_code).await;
         let topic_id = joined.assignment.unwrap().topic_partitions[0].topic_id;
-        Self { client, id, topic_id, session_epoch: 0 }
+        Self { client, id, topic_id, session_epoch: 0, retried: &[] }
     }
 
     /// Sends acknowledgements and acquires up to `max` records. Returns the offset and delivery count of
@@ -117,6 +121,9 @@ impl Member {
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
         let mut acquired = Vec::new();
         for partition in partitions {
+            if self.retried.iter().any(|error| error.code() == partition.error_code) {
+                continue;
+            }
             assert_eq!((partition.error_code, partition.acknowledge_error_code), (0, 0));
             for records in &partition.acquired_records {
                 acquired.extend(
@@ -213,5 +220,27 @@ async fn an_operator_sets_the_start_offset_of_a_new_group() {
     }
     assert_eq!(got, [(3, 1), (4, 1)]);
     drop((member, client));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_state_with_a_later_leader_epoch_than_the_metadata_does_not_fence_the_leader_for_ever() {
+    let directory = tempfile::tempdir().unwrap();
+    format(directory.path());
+    let (node, client) = start(directory.path()).await;
+    create(&client, TOPIC).await;
+    locate(&client, 0, GROUP).await;
+    configure(&client).await;
+    produce(&client, 6).await;
+
+    let mut member = Member::join(&node, "first").await;
+    // A restore from snapshots of different times leaves such a state.
+    let partition = PartitionData::default().with_leader_epoch(200_000_000);
+    let topic = ReadStateData::default().with_topic_id(member.topic_id).with_partitions(vec![partition]);
+    let read = ReadShareGroupStateRequest::default().with_group_id(text(GROUP)).with_topics(vec![topic]);
+    ask(&client, read, |response| response.results[0].partitions[0].error_code).await;
+
+    member.retried = &[ResponseError::FencedLeaderEpoch, ResponseError::NotLeaderOrFollower];
+    assert_eq!(member.await_records(1).await, [(0, 1)]);
     node.stop().await;
 }

@@ -84,7 +84,15 @@ impl SharePartition {
         replica: Arc<Partition>,
         epoch: LeaderEpoch,
     ) -> Result<Self, ResponseError> {
-        let persisted = shares.persister.read(&key, epoch).await?;
+        let persisted = shares.persister.read(&key, epoch).await;
+        // After a restore, the state can have a leader epoch that the metadata has not reached. The controller ignores
+        // any other report.
+        if matches!(persisted, Err(ResponseError::FencedLeaderEpoch))
+            && let Ok(summary) = shares.persister.summary(&key).await
+        {
+            shares.replicas.report_epoch(replica.id(), summary.leader_epoch);
+        }
+        let persisted = persisted?;
         let settings = shares.settings(&key.group_id);
         let start = match persisted.start {
             Some(start) => start,
