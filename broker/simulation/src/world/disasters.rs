@@ -63,6 +63,9 @@ impl World {
                 os::with(|kernel| kernel.disks[disk] = snapshot);
             }
         }
+        // A snapshot can bring back a changed byte whose record was dropped since.
+        let may_be_corrupt = !self.health.borrow().corrupted.is_empty();
+        self.health.borrow_mut().needs_scrub |= may_be_corrupt;
         if ![Kind::RecordLost, Kind::RecordChanged, Kind::OffsetWentBack]
             .iter()
             .any(|kind| self.sabotages(*kind))
