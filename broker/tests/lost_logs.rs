@@ -8,6 +8,7 @@ use rustix::io::Errno;
 
 use crate::cluster::{Cluster, fetch, until};
 use crate::disk_pressure::support::start_with_two_disks;
+use crate::stray_logs::copy_log;
 
 async fn restart_with(cluster: &mut Cluster, directories: &[PathBuf]) {
     cluster.stop_member(1).await;
@@ -26,13 +27,6 @@ async fn with_a_topic_on_each_disk() -> (Cluster, [QuotaDir; 2], [PathBuf; 2]) {
     }
     let paths = disks.each_ref().map(|disk| disk.path().to_owned());
     (cluster, disks, paths)
-}
-
-fn copy_log(from: &Path, to: &Path) {
-    std::fs::create_dir(to).unwrap();
-    for file in from.read_dir().unwrap().map(Result::unwrap) {
-        std::fs::copy(file.path(), to.join(file.file_name())).unwrap();
-    }
 }
 
 async fn assert_offline(cluster: &Cluster) {

@@ -22,7 +22,7 @@ fn names(directory: &Path) -> Vec<String> {
     fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy_log(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for name in names(from) {
         fs::copy(from.join(&name), to.join(&name)).unwrap();
@@ -40,7 +40,7 @@ async fn deleting_a_topic_frees_its_log_and_none_of_the_operators_files() {
         fs::create_dir(path).unwrap();
         fs::hard_link(&segment, path.join("saved.tmp")).unwrap();
     }
-    copy(&directory.join("t-0"), &directory.join("copy-0"));
+    copy_log(&directory.join("t-0"), &directory.join("copy-0"));
     cluster.delete_topic("t", 1).await;
     cluster.start_member(2).await;
 
@@ -61,7 +61,7 @@ async fn deleting_a_topic_frees_its_log_and_none_of_the_operators_files() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stray_survives_restarts_until_it_is_deleted_by_command() {
     let (mut cluster, directory) = with_topic().await;
-    copy(&directory.join("t-0"), &directory.join("copy-0"));
+    copy_log(&directory.join("t-0"), &directory.join("copy-0"));
     for _ in 0..2 {
         cluster.stop_member(2).await;
         cluster.start_member(2).await;
