@@ -87,6 +87,38 @@ async fn space_that_returns_during_the_survey_makes_the_deletion_smaller() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_deleted_while_space_returns_during_every_survey() {
+    let cluster = start(1).await;
+    write(&cluster, "t", &[1], 12).await;
+    commit(&cluster, "reader", "t", 42).await;
+    saturate(&cluster, 1, "t").await;
+
+    let disk = disk(&cluster, 1);
+    // A survey and the measurement after it list the log three times.
+    let hang = |step: u32| Rule::new(step.to_string(), Effect::Hang).on([Operation::Opendir]).at("**/t-0");
+    disk.faults().add(hang(0)).unwrap();
+    let enlarge = async {
+        let mut needed = 4 * MIB;
+        for step in 0..15 {
+            let is_hanging = async || disk.faults().wait_for_hits(&step.to_string(), 1, Duration::ZERO);
+            crate::cluster::until("the log is listed", is_hanging).await;
+            needed -= needed / 6;
+            leave_free(disk, 5 * MIB - needed);
+            if step == 14 {
+                leave_free(disk, 100 * MIB);
+                disk.faults().clear();
+            } else {
+                disk.faults().replace(vec![hang(step + 1)]).unwrap();
+            }
+        }
+    };
+    let shell = Shell::new(cluster.address(1));
+    tokio::join!(shell.ok("plimsoll free --up-to consumed-records --yes"), enlarge);
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..48));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn lossless_options_move_a_replica_and_leave_a_hold_alone() {
     let cluster = start(2).await;
     write(&cluster, "-t", &[1], 8).await;

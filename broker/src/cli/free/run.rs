@@ -23,8 +23,9 @@ use crate::pressure::advice::{Action, Risk, TOPICS_MAX, WorkKind};
 const OWN_PROGRAM: &str = "/proc/self/exe";
 /// An unattended run considers this many of a directory's topics, so that a few large ones do not raise its risk.
 const UNATTENDED_TOPICS_MAX: usize = 50;
-/// How often a deletion is planned again because the need has fallen meanwhile.
-const REPLANS_MAX: u32 = 3;
+/// How often a deletion is planned again because the need has fallen meanwhile. Each fall is by a ninth or more, so a
+/// need that only falls is as good as gone before this.
+const REPLANS_MAX: u32 = 100;
 const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
 /// The least wait for deleted records to leave the disk. A segment is split 30 s after it was last sent to a client.
 const DELETION_WAIT_MIN: Duration = Duration::from_secs(45);
@@ -130,11 +131,12 @@ impl Run<'_> {
             {
                 continue;
             }
-            if is_deletion(choice.suggestion.risk)
-                && replans < REPLANS_MAX
-                && self.has_need_fallen(&choice).await?
-            {
+            if is_deletion(choice.suggestion.risk) && self.has_need_fallen(&choice).await? {
                 replans += 1;
+                ensure!(
+                    replans <= REPLANS_MAX,
+                    "the free space changes too fast to tell how much to delete; stop other programs that use the disk"
+                );
                 self.look().await?;
                 continue;
             }
