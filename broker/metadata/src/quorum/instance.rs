@@ -16,7 +16,7 @@ use super::divergence::{Divergence, History};
 use super::format::records::{self, StoredVote};
 use super::format::rpc::Request;
 use super::ids::raft_id;
-use super::network::{Network, Reversions};
+use super::network::{AwaitedChunks, Network, Reversions};
 use super::{LogStore, QuorumConfig, StartError, StateMachine, Transport, Types, Voter};
 
 const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
@@ -52,6 +52,7 @@ pub(super) struct Instance {
     /// The voters that this member does not accept as its leader, because it cannot connect to them.
     refused: Mutex<BTreeSet<u64>>,
     pub(super) reversions: Arc<Reversions>,
+    pub(super) chunks: Arc<AwaitedChunks>,
     history: History,
     /// Set when a leader's log or vote contradicts the files that this member started with, which happens if the
     /// voters were restored from backups of different times. The member must then discard its files and copy the
@@ -76,7 +77,8 @@ impl Instance {
         let store = store.purging_after(machine.durable()).ok_or(StartError::Gap)?;
         let initial_last = store.last();
         let reversions = Arc::<Reversions>::default();
-        let network = Network { transport, reversions: Arc::clone(&reversions) };
+        let chunks = Arc::<AwaitedChunks>::default();
+        let network = Network { transport, reversions: Arc::clone(&reversions), chunks: Arc::clone(&chunks) };
         let settings = Arc::new(settings(config.heartbeat).validate()?);
         let raft = Raft::new(raft_id(config.id), settings, network, store.clone(), machine.clone()).await;
         let raft = raft.map_err(Box::new)?;
@@ -94,6 +96,7 @@ impl Instance {
             contact,
             refused: Mutex::default(),
             reversions,
+            chunks,
             history,
             divergence: SetOnce::new(),
             ignored_leader: Mutex::default(),

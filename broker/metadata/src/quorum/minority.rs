@@ -63,7 +63,8 @@ impl<T: Transport> Supervisor<T> {
             // Any other voter answers, but does not get the entries.
             let last = status.last.map(|last| last.index);
             let needs_snapshot = last < seen.purged.map(|purged| purged.index);
-            if status.vote.term == seen.current_term && (needs_snapshot || last >= seen.last_log_index) {
+            let gets_snapshot = needs_snapshot && !instance.chunks.is_overdue(status.id);
+            if status.vote.term == seen.current_term && (gets_snapshot || last >= seen.last_log_index) {
                 following.insert(status.id);
             }
         }

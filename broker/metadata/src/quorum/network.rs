@@ -1,5 +1,6 @@
 //! The quorum's RPCs, over any transport.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,8 +13,10 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, LogId, RaftMetrics};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use wire::ids::BrokerId;
 
 use super::error::CallError;
@@ -137,10 +140,21 @@ impl Reversions {
     }
 }
 
+/// For each follower, the deadline of the first snapshot chunk that it has not answered.
+#[derive(Default)]
+pub(super) struct AwaitedChunks(Mutex<BTreeMap<u64, Instant>>);
+
+impl AwaitedChunks {
+    pub(super) fn is_overdue(&self, follower: u64) -> bool {
+        self.0.lock().get(&follower).is_some_and(|deadline| *deadline <= Instant::now())
+    }
+}
+
 /// Makes connections for openraft.
 pub(super) struct Network<T> {
     pub(super) transport: Arc<T>,
     pub(super) reversions: Arc<Reversions>,
+    pub(super) chunks: Arc<AwaitedChunks>,
 }
 
 impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
@@ -149,7 +163,8 @@ impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
     async fn new_client(&mut self, target: u64, node: &Voter) -> Peer<T> {
         let transport = Arc::clone(&self.transport);
         let reversions = Arc::clone(&self.reversions);
-        Peer { transport, reversions, target, voter: node.clone(), matched: None, transfer: None }
+        let chunks = Arc::clone(&self.chunks);
+        Peer { transport, reversions, chunks, target, voter: node.clone(), matched: None, transfer: None }
     }
 }
 
@@ -157,6 +172,7 @@ impl<T: Transport> RaftNetworkFactory<Types> for Network<T> {
 pub(super) struct Peer<T> {
     transport: Arc<T>,
     reversions: Arc<Reversions>,
+    chunks: Arc<AwaitedChunks>,
     target: u64,
     voter: Voter,
     /// The last entry acknowledged on this stream, which openraft's metrics may not show yet.
@@ -243,11 +259,16 @@ impl<T: Transport> RaftNetwork<Types> for Peer<T> {
     async fn install_snapshot(
         &mut self,
         request: InstallSnapshotRequest<Types>,
-        _: RPCOption,
+        option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RpcError<InstallSnapshotError>> {
         let request = Request::Snapshot(request.into());
+        self.chunks.0.lock().entry(self.target).or_insert_with(|| Instant::now() + option.hard_ttl());
         let response =
             exchange::<Vote>(&*self.transport, broker_id(self.target), &self.voter, &request).await;
+        // A follower that is down gets the whole time for its first chunk when it returns.
+        if matches!(response, Ok(_) | Err(CallError::Unreachable(_))) {
+            self.chunks.0.lock().remove(&self.target);
+        }
         match response.map_err(rpc_error)? {
             Response::Ok(vote) => Ok(InstallSnapshotResponse { vote: vote.into() }),
             Response::UnexpectedChunk(error) => {

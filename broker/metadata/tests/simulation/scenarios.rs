@@ -263,3 +263,23 @@ async fn a_leader_whose_entries_reach_only_a_minority_is_replaced() {
     assert!(cluster.write("later".to_owned()).await, "{cluster}");
     cluster.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_snapshot_does_not_reach_its_last_voter_is_replaced() {
+    let mut cluster = Cluster::start(1, 5).await;
+    cluster.agree().await;
+    let leader = cluster.leader().unwrap().0;
+    let others = Vec::from_iter((1..=5).filter(|id| *id != leader));
+    cluster.crash(others[0]).await;
+    for number in 0..80 {
+        assert!(cluster.write(format!("key{number}")).await, "{cluster}");
+    }
+    cluster.network.set_narrow([(leader, others[0])].into());
+    cluster.revive(others[0]).await;
+    cluster.crash(others[1]).await;
+    cluster.crash(others[2]).await;
+
+    sleep(LONG).await;
+    assert!(cluster.write("later".to_owned()).await, "{cluster}");
+    cluster.stop().await;
+}
