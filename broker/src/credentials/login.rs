@@ -10,24 +10,25 @@ use super::store::ListenerCredentials;
 use crate::config::{ConfigError, Properties, with_jvm_options};
 
 /// Builds the SASL server for one listener. Fails if a mechanism's keys or keytabs cannot be loaded.
+/// It lacks the mechanisms whose settings fail, and comes with the first such error.
 pub(crate) async fn sasl_server(
     properties: &Properties,
     listener: &str,
     store: &Arc<CredentialStore>,
     own_login: Option<SaslClient>,
-) -> Result<Arc<SaslServer>, ConfigError> {
+) -> Result<(SaslServer, Option<ConfigError>), ConfigError> {
     let properties = with_jvm_options(properties)?;
     let listener = listener.to_owned();
     let store = Arc::clone(store);
     let load = tokio::task::spawn_blocking(move || {
         let own_user = own_login.and_then(|login| login.scram_credential()).map(Arc::new);
         let credentials: Arc<dyn Credentials> = Arc::new(ListenerCredentials { store, own_user });
-        SaslServer::new(&properties, &listener, &credentials, &http())
-            .map_err(|error| explain(error, &properties))
+        let explain = |error| explain(error, &properties);
+        let (server, failure) =
+            SaslServer::with_usable(&properties, &listener, &credentials, &http()).map_err(explain)?;
+        Ok((server, failure.map(explain)))
     });
-    let loaded =
-        load.await.map_err(|error| ConfigError::new("sasl.enabled.mechanisms", "", error.to_string()))?;
-    loaded.map(Arc::new)
+    load.await.map_err(|error| ConfigError::new("sasl.enabled.mechanisms", "", error.to_string()))?
 }
 
 /// Builds the SASL client with which this node authenticates to `listener` on other nodes. `mechanism_key` is the

@@ -35,7 +35,6 @@ impl Listeners {
         let broker = Arc::clone(&server.service);
         let config = broker.levels(&broker.image()).effective().unwrap_or_else(|_| broker.config.clone());
         server.admission.limit_connections(connection_limits(&config, &broker.node).await);
-        broker.security.apply_before_serving(&broker.levels(&broker.image())).await;
         let watched = Arc::clone(&broker);
         let reload = Arc::clone(&broker.security).follow(move || watched.levels(&watched.image()));
         connections.spawn(stop.clone().run_until_cancelled_owned(reload));

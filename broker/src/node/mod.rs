@@ -368,6 +368,11 @@ impl RunningBroker {
         let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
         server.service.await_acls().await;
         drop(reloading);
+        let broker = &server.service;
+        if let Err(error) = broker.security.apply_before_serving(&broker.levels(&broker.image())).await {
+            running.stop().await;
+            return Err(error.into());
+        }
 
         metrics.follow_broker(&server.service);
         let addresses =

@@ -52,7 +52,7 @@ async fn a_changed_key_store_is_used_for_new_connections_if_it_is_usable() {
 }
 
 #[tokio::test]
-async fn a_removed_authority_stays_out_after_a_restart_with_an_unusable_dynamic_key_store() {
+async fn a_removed_authority_stays_out_after_a_restart_with_an_unusable_dynamic_store() {
     let (authority, removed) = (Authority::new("ca"), Authority::new("removed"));
     let settings = "listener.name.clients.ssl.client.auth=required\nssl.truststore.location=both.pem";
     let mut server = Server::new(&authority, &format!("{SSL}{settings}")).await;
@@ -73,6 +73,17 @@ async fn a_removed_authority_stays_out_after_a_restart_with_an_unusable_dynamic_
     server.write("moved.pem", &authority.issue("node", 2020));
     server.spawn();
     assert!(connect(&server, &removed).await.is_none());
+    assert!(connect(&server, &authority).await.is_some());
+
+    server.stop().await;
+    server.write("ca.pem", "");
+    let refused = server.run("server server.properties").await;
+    let message = String::from_utf8_lossy(&refused.stderr);
+    let last = message.lines().last().unwrap();
+    assert!(!refused.status.success() && last.contains("ca.pem") && last.contains("dynamic"), "{message}");
+
+    server.write("ca.pem", &authority.pem());
+    server.spawn();
     assert!(connect(&server, &authority).await.is_some());
 }
 

@@ -179,7 +179,7 @@ async fn a_removed_user_stays_out_after_a_restart_with_an_unusable_dynamic_key_s
 }
 
 #[tokio::test]
-async fn a_dynamic_key_store_is_used_after_a_restart_with_unusable_dynamic_sasl_settings() {
+async fn other_dynamic_settings_apply_after_a_restart_with_an_unusable_mechanism() {
     const LOGIN: &str = "listener.name.clients.scram-sha-256.sasl.jaas.config";
     let authority = Authority::new("ca");
     let settings =
@@ -195,12 +195,15 @@ async fn a_dynamic_key_store_is_used_after_a_restart_with_unusable_dynamic_sasl_
     let changes = [
         ("listener.name.clients.ssl.keystore.location", "moved.pem"),
         ("listener.name.clients.sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256"),
+        ("listener.name.clients.plain.sasl.jaas.config", ONLY_ALICE),
     ];
     alter(&client, &changes).await.unwrap();
 
     server.stop().await;
     server.configure(&format!("{settings}not a login module"));
     server.spawn();
-    server.logged("keeping the previous.*CLIENTS").await;
     assert_eq!(connect(&server).await.1, super::authority::certificate(&moved));
+    assert_eq!(log_in(&connect(&server).await.0, BOB, 2).await.error_code, SaslAuthenticationFailed.code());
+    assert_eq!(log_in(&connect(&server).await.0, ALICE, 2).await.error_code, 0);
+    server.logged("offering only the SASL mechanisms that work.*CLIENTS").await;
 }

@@ -89,23 +89,43 @@ impl SaslServer {
         credentials: &Arc<dyn Credentials>,
         http: &Arc<dyn Http>,
     ) -> Result<Self, SettingError> {
+        let (server, failure) = Self::with_usable(properties, listener, credentials, http)?;
+        failure.map_or(Ok(server), Err)
+    }
+
+    /// Like [`new`](Self::new), but leaves out the mechanisms whose settings fail, and returns the first such error.
+    ///
+    /// # Errors
+    /// When a setting that all mechanisms share is invalid.
+    pub fn with_usable(
+        properties: &Properties,
+        listener: &str,
+        credentials: &Arc<dyn Credentials>,
+        http: &Arc<dyn Http>,
+    ) -> Result<(Self, Option<SettingError>), SettingError> {
         let settings = Settings::new(properties, Some(listener));
         let token_key = TokenSettings::read(properties)?.key;
-        let mut factories = Vec::new();
-        for mechanism in enabled(&settings)? {
+        let load = |mechanism| {
             let settings = settings.of(mechanism)?;
             let module = LoginModule::find(&settings, mechanism)?;
-            let scram = |hash| scram::server(hash, Arc::clone(credentials), token_key.clone());
-            let factory = match mechanism {
-                Mechanism::Plain => plain::server(&module)?,
+            let scram = |hash| Ok(scram::server(hash, Arc::clone(credentials), token_key.clone()));
+            match mechanism {
+                Mechanism::Plain => plain::server(&module),
                 Mechanism::ScramSha256 => scram(ScramHash::Sha256),
                 Mechanism::ScramSha512 => scram(ScramHash::Sha512),
-                Mechanism::OauthBearer => oauth::server(&settings, &module, http)?,
-                Mechanism::Gssapi => gssapi::server(&settings, &module)?,
-            };
-            factories.push((mechanism, factory));
+                Mechanism::OauthBearer => oauth::server(&settings, &module, http),
+                Mechanism::Gssapi => gssapi::server(&settings, &module),
+            }
+        };
+        let mut factories = Vec::new();
+        let mut failure = None;
+        for mechanism in enabled(&settings)? {
+            match load(mechanism) {
+                Ok(factory) => factories.push((mechanism, factory)),
+                Err(error) => failure = failure.or(Some(error)),
+            }
         }
-        Ok(Self { factories })
+        Ok((Self { factories }, failure))
     }
 
     /// The enabled mechanisms, in the configured order.

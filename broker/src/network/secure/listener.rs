@@ -114,7 +114,7 @@ impl ListenerSecurity {
         have_served: bool,
     ) -> (Loaded, Reloaded) {
         let mut loaded = self.current();
-        let sasl = self.reload_sasl(&mut loaded.sasl, properties, store).await;
+        let sasl = self.reload_sasl(&mut loaded.sasl, properties, store, have_served).await;
         let tls = self.reload_tls(&mut loaded.tls, properties, have_served).await;
         (loaded, Reloaded { sasl, tls })
     }
@@ -124,12 +124,21 @@ impl ListenerSecurity {
         current: &mut Option<Arc<Sasl>>,
         properties: &Properties,
         store: &Arc<CredentialStore>,
+        have_served: bool,
     ) -> Result<(), SecurityError> {
-        let is_current = |sasl: &Arc<Sasl>| sasl.source == Sasl::source(properties, &self.usage);
-        if self.usage.protocol.has_sasl() && !current.as_ref().is_some_and(is_current) {
-            *current = Some(Arc::new(Sasl::load(properties, &self.usage, store).await?));
+        let is_current =
+            |sasl: &Arc<Sasl>| !sasl.is_partial && sasl.source == Sasl::source(properties, &self.usage);
+        if !self.usage.protocol.has_sasl() || current.as_ref().is_some_and(is_current) {
+            return Ok(());
         }
-        Ok(())
+        let (mut sasl, failure) = Sasl::load(properties, &self.usage, store).await?;
+        // Settings that have not served are the static ones, which may admit a user who has been removed since.
+        if failure.is_none() || !have_served {
+            // The node's static login admits nobody, and may still work on other nodes.
+            sasl.client = sasl.client.or_else(|| current.as_ref()?.client.clone());
+            *current = Some(Arc::new(sasl));
+        }
+        failure.map_or(Ok(()), |error| Err(error.into()))
     }
 
     pub(super) async fn reload_tls(

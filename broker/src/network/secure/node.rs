@@ -11,7 +11,7 @@ use super::listener::{ListenerSecurity, Reloaded};
 use super::{SecurityError, Usage};
 use crate::config::{
     BrokerConfig, ConfigError, Levels, NodeConfig, SecurityProtocol, check_client_auth, check_enforced,
-    metadata_dir, security_properties,
+    listener_properties, metadata_dir, security_properties,
 };
 use crate::credentials::CredentialStore;
 use crate::network::Connector;
@@ -170,28 +170,32 @@ impl NodeSecurity {
         ))
     }
 
-    /// Applies the dynamic security configs before the broker's listeners serve. A listener keeps its static TLS
-    /// or SASL settings if the dynamic ones fail.
-    pub(crate) async fn apply_before_serving(&self, levels: &Levels) {
+    /// Applies the dynamic security configs before the broker's listeners serve. A listener keeps its static key store
+    /// if the dynamic one fails. It does not keep its static trust store, which may have a removed authority.
+    pub(crate) async fn apply_before_serving(&self, levels: &Levels) -> Result<(), ConfigError> {
         for listener in self.all() {
             let name = &listener.usage.name;
             let has_served = self.is_controller(name);
-            if self.reload_one(&listener, levels, has_served).await.tls.is_err() {
-                // The dynamic trust store may admit fewer clients, so try it with the static key store.
-                let mut levels = levels.clone();
-                levels
-                    .broker
-                    .retain(|key, _| !key.contains(".ssl.keystore.") && !key.ends_with(".ssl.key.password"));
-                let mut loaded = listener.current();
-                if listener
-                    .reload_tls(&mut loaded.tls, &security_properties(&levels), has_served)
-                    .await
-                    .is_ok()
-                {
-                    listener.replace(loaded);
+            if self.reload_one(&listener, levels, has_served).await.tls.is_ok() {
+                continue;
+            }
+            let mut levels = levels.clone();
+            levels
+                .broker
+                .retain(|key, _| !key.contains(".ssl.keystore.") && !key.ends_with(".ssl.key.password"));
+            let own = listener_properties(&levels.broker, name, listener.protocol());
+            let has_trust_store = own.keys().any(|key| key.starts_with("ssl.truststore."));
+            let mut loaded = listener.current();
+            match listener.reload_tls(&mut loaded.tls, &security_properties(&levels), has_served).await {
+                Ok(()) => listener.replace(loaded),
+                Err(error) if has_trust_store && !has_served => {
+                    let cause = format!("its dynamically configured trust store cannot be used: {error}");
+                    return Err(ConfigError::new("listeners", name, cause));
                 }
+                Err(_) => {}
             }
         }
+        Ok(())
     }
 
     async fn reload_one(&self, listener: &ListenerSecurity, levels: &Levels, has_served: bool) -> Reloaded {
@@ -200,8 +204,14 @@ impl NodeSecurity {
             listener.prepare_each(&security_properties(levels), self.store(name), has_served).await;
         listener.replace(loaded);
         if let Some(error) = reloaded.error() {
-            tracing::error!(listener = name, %error, "keeping the previous security settings");
-            self.reload_failures.lock().insert(name.clone(), error.to_string());
+            let effect = if listener.current().sasl.is_some_and(|sasl| sasl.is_partial) {
+                tracing::error!(listener = name, %error, "offering only the SASL mechanisms that work");
+                "offers only the SASL mechanisms that work"
+            } else {
+                tracing::error!(listener = name, %error, "keeping the previous security settings");
+                "keeps its previous security settings"
+            };
+            self.reload_failures.lock().insert(name.clone(), format!("listener {name} {effect}: {error}"));
         } else {
             self.reload_failures.lock().remove(name);
         }
@@ -210,9 +220,7 @@ impl NodeSecurity {
 
     /// The listeners that run with other settings than those configured.
     pub(crate) fn problems(&self) -> Vec<String> {
-        let describe =
-            |(name, error)| format!("listener {name} keeps its previous security settings: {error}");
-        self.reload_failures.lock().iter().map(describe).collect()
+        self.reload_failures.lock().values().cloned().collect()
     }
 
     /// Reloads the security settings whenever they change. Key and trust stores are polled, because Kafka's way to

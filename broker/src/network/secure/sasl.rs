@@ -16,6 +16,8 @@ const MAX_REAUTH: &str = "connections.max.reauth.ms";
 pub(in crate::network) struct Sasl {
     /// The SASL configs that these settings were loaded from. The settings are reloaded when the configs change.
     pub(super) source: Properties,
+    /// Whether a mechanism, or the node's own login, failed to load.
+    pub(super) is_partial: bool,
     /// The SASL server; `None` if the node does not accept connections on this listener.
     pub(in crate::network) server: Option<Arc<SaslServer>>,
     /// The SASL client; `None` if the node does not connect to this listener on other nodes.
@@ -37,46 +39,55 @@ impl Sasl {
         source
     }
 
+    /// Loads the mechanisms and the login whose settings work, and returns the first error of the others.
     pub(super) async fn load(
         properties: &Properties,
         usage: &Usage,
         store: &Arc<CredentialStore>,
-    ) -> Result<Self, ConfigError> {
+    ) -> Result<(Self, Option<ConfigError>), ConfigError> {
         let source = Self::source(properties, usage);
         let message_bytes_max =
             usize::try_from(number(&source, "sasl.server.max.receive.size")?).unwrap_or_default();
-        let client = usage
-            .mechanism_key
-            .map(|key| credentials::node_client(properties, &usage.name, key))
-            .transpose()?;
-        let mut sasl = Self { source, client, message_bytes_max, ..Self::default() };
-        if usage.is_served {
-            let server =
-                credentials::sasl_server(properties, &usage.name, store, sasl.client.clone()).await?;
-            sasl.serve(server, usage)?;
+        let mut sasl = Self { source, message_bytes_max, ..Self::default() };
+        let mut failure = None;
+        if let Some(key) = usage.mechanism_key {
+            match credentials::node_client(properties, &usage.name, key) {
+                Ok(client) => sasl.client = Some(client),
+                Err(error) => failure = Some(error),
+            }
         }
-        Ok(sasl)
+        if usage.is_served {
+            let (server, unusable) =
+                credentials::sasl_server(properties, &usage.name, store, sasl.client.clone()).await?;
+            failure = failure.or(unusable).or_else(|| sasl.check_own_mechanism(&server, usage).err());
+            sasl.serve(server)?;
+        }
+        sasl.is_partial = failure.is_some();
+        Ok((sasl, failure))
     }
 
     pub(super) fn for_command(properties: &Properties) -> Result<Self, ConfigError> {
         Ok(Self { client: Some(credentials::command_client(properties)?), ..Self::default() })
     }
 
-    fn serve(&mut self, server: Arc<SaslServer>, usage: &Usage) -> Result<(), ConfigError> {
-        let offered = server.mechanisms();
+    fn check_own_mechanism(&self, server: &SaslServer, usage: &Usage) -> Result<(), ConfigError> {
         if let Some((key, client)) = usage.mechanism_key.zip(self.client.as_ref())
-            && !offered.contains(&client.mechanism())
+            && !server.mechanisms().contains(&client.mechanism())
         {
             let allowed = format!("one of sasl.enabled.mechanisms of listener {} is expected", usage.name);
             return Err(ConfigError::new(key, client.mechanism().name(), allowed));
         }
-        for mechanism in offered {
+        Ok(())
+    }
+
+    fn serve(&mut self, server: SaslServer) -> Result<(), ConfigError> {
+        for mechanism in server.mechanisms() {
             let own = format!("{}.{MAX_REAUTH}", mechanism.name().to_lowercase());
             let limit_ms =
                 number(&self.source, if self.source.contains_key(&own) { &own } else { MAX_REAUTH })?;
             self.session_limits.extend((limit_ms > 0).then(|| (mechanism, Duration::from_millis(limit_ms))));
         }
-        self.server = Some(server);
+        self.server = Some(Arc::new(server));
         Ok(())
     }
 
