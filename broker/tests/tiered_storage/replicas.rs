@@ -25,6 +25,14 @@ async fn with_a_stale_follower(store: &Store) -> Cluster {
     cluster
 }
 
+async fn until_served(cluster: &Cluster, id: i32, offsets: impl IntoIterator<Item = i64>) {
+    let client = cluster.client(id).await;
+    for offset in offsets {
+        let is_served = async || fetch(&client, "t", offset).await.records.is_some_and(|it| !it.is_empty());
+        until(&format!("offset {offset} is served"), is_served).await;
+    }
+}
+
 async fn elect_the_stale_follower(cluster: &mut Cluster) {
     cluster.stop_member(2).await;
     cluster.start_member(3).await;
@@ -48,8 +56,34 @@ async fn after_an_unclean_election_the_new_leader_keeps_records_that_the_store_h
     delete_before(&cluster, "t", 6).await;
     store.until_segments(3).await;
     elect_the_stale_follower(&mut cluster).await;
-    assert_eq!(cluster.produce_to_new_leader("t", "6", 100).await.unwrap(), 6);
-    assert_eq!(fetch(&cluster.client(3).await, "t", 4).await.error_code, 0);
+    assert_eq!(cluster.produce_to_new_leader("t", "116", 100).await.unwrap(), 16);
+    until_served(&cluster, 3, [4, 15]).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stray_of_an_earlier_epoch_in_place_of_the_log_hides_no_remote_record() {
+    let store = Store::new();
+    let mut cluster = store.start(1).await;
+    let directory = disk(&cluster, 1).path().to_owned();
+    let (log, copy) = (directory.join("t-0"), directory.join("copy"));
+    write_offloaded(&cluster, "t", &[1], 2).await;
+    cluster.stop_member(1).await;
+    crate::stray_logs::copy_log(&log, &copy);
+    cluster.start_member(1).await;
+    append(&cluster, "t", 8..18).await;
+    store.until_segments(4).await;
+    cluster.stop_member(1).await;
+
+    std::fs::remove_dir_all(log).unwrap();
+    std::fs::rename(copy, directory.join("t-0.0123456789abcdef0123456789abcdef-stray")).unwrap();
+    cluster.start_member(1).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "18", 100).await.unwrap(), 18);
+    until_served(&cluster, 1, 0..16).await;
+    assert_eq!(
+        fetch(&cluster.client(1).await, "t", 16).await.error_code,
+        ResponseError::CorruptMessage.code()
+    );
     cluster.stop().await;
 }
 

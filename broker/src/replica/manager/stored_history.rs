@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use metadata::{MetadataImage, PartitionImage};
 use storage::{History, PartitionLog, ProducerSnapshot};
-use tiered::{RemoteError, RemoteLog, StoredPartition, Tier};
-use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, Offset, TopicIdPartition, TopicName};
+use tiered::{RemoteError, StoredPartition, Tier};
+use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition, TopicName};
 
 use super::ReplicaManager;
 use super::damage::STORE_TIMEOUT;
@@ -108,40 +108,64 @@ impl ReplicaManager {
         wanted: &PartitionImage,
         image: &MetadataImage,
     ) -> anyhow::Result<()> {
-        let name = partition.name();
-        let Some(tier) = self.tier_of(image, &name.topic) else { return Ok(()) };
-        let own_end = partition.log().end_offset();
-        let reaches = tier.reaches(partition.id().topic_id, name.partition, own_end);
-        match tokio::time::timeout(STORE_TIMEOUT, reaches).await {
-            Ok(Ok(true)) => {}
-            Ok(Ok(false)) => return Ok(()),
+        let (name, log) = (partition.name(), partition.log());
+        let known_end = log.end_offset();
+        let from = match tokio::time::timeout(STORE_TIMEOUT, self.stale_from(partition, image)).await {
+            Ok(Ok(Some(from))) => from,
+            Ok(Ok(None)) => return Ok(()),
             Ok(Err(_)) | Err(_) => {
                 tracing::warn!(partition = %name, "leading without knowing whether remote storage has later records");
                 return Ok(());
             }
-        }
+        };
 
         let Some(remote) = partition.remote_log() else { return Ok(()) };
         partition.stop_following().await;
-        if self.allows_loss(image, name) {
-            return continue_at_once(partition, remote, wanted.leader_epoch).await;
+        if from < known_end {
+            log.truncate_to(from).await?;
         }
-        let directory = Some(partition.log().directory());
-        let own = self.logs.directories().into_iter().find(|it| it.id == directory);
+        let own = self.logs.directories().into_iter().find(|it| it.id == Some(log.directory()));
         let room_bytes = own.map_or(0, |it| it.usable_bytes / 2);
-        match remote.catch_up(wanted.leader_epoch, room_bytes).await {
-            Ok(Some(restart)) => return continue_after(partition, restart.history, restart.producers).await,
-            Ok(None) => {}
-            Err(error) if error.is_loss() => {
-                tracing::warn!(partition = %name, %error, "leading without the later records, which remote storage has lost");
+        let caught_up = remote.catch_up(wanted.leader_epoch, room_bytes).await;
+        let end = log.end_offset();
+        if end > from {
+            tracing::warn!(partition = %name, start = %from, %end, "appended remote records that no replica has");
+        }
+        if end < known_end {
+            log.lose_until(known_end).await?;
+        }
+        match caught_up {
+            Ok(Some(restart)) => continue_after(partition, restart.history, restart.producers).await,
+            Ok(None) => Ok(()),
+            Err(error) if error.is_loss() || self.allows_loss(image, name) => {
+                tracing::warn!(partition = %name, %error, "leading without the later records in remote storage");
+                Ok(())
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => Err(error.into()),
         }
-        let end = partition.log().end_offset();
-        if end > own_end {
-            tracing::warn!(partition = %name, start = %own_end, %end, "appended remote records that no replica has");
+    }
+
+    /// The offset from which the store has later records than the log, if it has any.
+    async fn stale_from(
+        &self,
+        partition: &Partition,
+        image: &MetadataImage,
+    ) -> Result<Option<Offset>, RemoteError> {
+        let (name, log) = (partition.name(), partition.log());
+        let Some(tier) = self.tier_of(image, &name.topic) else { return Ok(None) };
+        let end = log.end_offset();
+        // Lost records at the log's end count as its last known epoch. No repair accepts copies of a later one.
+        if let Some(lost) = log.damage().pop()
+            && lost.offsets.end == end
+            && let Some(stored) = self.stored(partition.id(), image, lost.offsets.start).await?
+        {
+            let last = end.min(stored.history.end).plus(-1);
+            if Some(stored.history.epoch_at(last)) > log.latest_epoch() {
+                return Ok(Some(lost.offsets.start));
+            }
         }
-        Ok(())
+        let has_later = tier.reaches(partition.id().topic_id, name.partition, end).await?;
+        Ok(has_later.then_some(end))
     }
 
     /// The store, if the topic is tiered.
@@ -205,25 +229,6 @@ fn is_replacement(partition: &Partition) -> bool {
 fn is_blank(log: &PartitionLog) -> bool {
     let has_no_history = log.latest_epoch().is_none() && log.size_bytes() == 0;
     log.end_offset() == Offset(0) || (has_no_history && log.start_offset() == log.end_offset())
-}
-
-/// For a topic that has chosen availability: continues after the remote records only if that needs no download, and
-/// costs no local record.
-async fn continue_at_once(
-    partition: &Partition,
-    remote: &RemoteLog,
-    epoch: LeaderEpoch,
-) -> anyhow::Result<()> {
-    match tokio::time::timeout(STORE_TIMEOUT, remote.catch_up(epoch, 0)).await {
-        Ok(Ok(None)) => Ok(()),
-        Ok(Ok(Some(restart))) if restart.history.start <= partition.log().local_start_offset() => {
-            continue_after(partition, restart.history, restart.producers).await
-        }
-        _ => {
-            tracing::warn!(partition = %partition.name(), "leading without the later records in remote storage");
-            Ok(())
-        }
-    }
 }
 
 async fn continue_after(
