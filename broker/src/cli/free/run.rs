@@ -171,6 +171,10 @@ impl Run<'_> {
 
     /// A survey measures the needs first. Work that ended before it came to the logs is in neither measurement.
     async fn has_need_fallen(&self, choice: &Choice) -> anyhow::Result<bool> {
+        // A small cluster's survey is too short to notice another program that is freeing space.
+        if !self.applied.iter().any(|taken| is_deletion(taken.suggestion.risk)) {
+            tokio::time::sleep(RESURVEY_INTERVAL).await;
+        }
         let later = disks::measure(self.admin).await?;
         let mut served = choice.directories.iter().filter_map(|gain| gain.disk(&self.survey.directories));
         Ok(served.any(|disk| disk.needs_less_in(&later)))
