@@ -176,9 +176,7 @@ impl NodeSecurity {
         for listener in self.all() {
             let name = &listener.usage.name;
             let has_served = self.is_controller(name);
-            if self.reload_one(&listener, levels, has_served).await.tls.is_ok() {
-                continue;
-            }
+            let Err(first) = self.reload_one(&listener, levels, has_served).await.tls else { continue };
             let mut levels = levels.clone();
             levels
                 .broker
@@ -188,8 +186,11 @@ impl NodeSecurity {
             let mut loaded = listener.current();
             match listener.reload_tls(&mut loaded.tls, &security_properties(&levels), has_served).await {
                 Ok(()) => listener.replace(loaded),
-                Err(error) if has_trust_store && !has_served => {
-                    let cause = format!("its dynamically configured trust store cannot be used: {error}");
+                Err(second) if has_trust_store && !has_served => {
+                    let mut errors = vec![first.to_string(), second.to_string()];
+                    errors.dedup();
+                    let errors = errors.join(". With the static key store: ");
+                    let cause = format!("its dynamic TLS settings cannot be used: {errors}");
                     return Err(ConfigError::new("listeners", name, cause));
                 }
                 Err(_) => {}
