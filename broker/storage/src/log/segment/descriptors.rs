@@ -26,7 +26,7 @@ const CANDIDATES_MAX: usize = 32;
 pub(in crate::log) struct Pool {
     /// The number of directories that share the limit.
     directories: usize,
-    /// The eviction queue. Some entries may since have been dropped or pinned open.
+    /// The eviction queue. Some entries may since have been dropped, closed or pinned open.
     queue: Mutex<VecDeque<Weak<Slot>>>,
     open: AtomicUsize,
     retained: AtomicUsize,
@@ -127,8 +127,11 @@ impl Pool {
 
     fn enqueue(&self, slot: Weak<Slot>) {
         let mut queue = self.queue.lock();
-        if queue.len() >= 2 * self.open.load(Ordering::Relaxed).max(CANDIDATES_MAX) {
+        if queue.len() == queue.capacity() {
             queue.retain(|slot| slot.strong_count() > 0);
+            // The next scan comes after at least as many additions as it has kept.
+            let kept = queue.len();
+            queue.reserve(kept);
         }
         queue.push_back(slot);
     }
@@ -326,7 +329,22 @@ impl Drop for Slot {
 
 #[cfg(test)]
 mod tests {
-    use super::fair_share;
+    use super::*;
+
+    #[test]
+    fn a_queue_of_closed_files_is_rarely_scanned_and_stays_bounded() {
+        let pool = Pool::new(1);
+        let closed = Slot::new(Path::new("t-0"));
+        (0..1000).for_each(|_| pool.enqueue(Arc::downgrade(&closed)));
+        let mut scans = 0;
+        for _ in 0..10_000 {
+            let before = pool.queue.lock().len();
+            pool.enqueue(Weak::new());
+            scans += usize::from(pool.queue.lock().len() <= before);
+            assert!(before <= 4000);
+        }
+        assert!(scans <= 10, "{scans}");
+    }
 
     #[test]
     fn logs_with_many_segments_share_what_short_ones_leave() {
