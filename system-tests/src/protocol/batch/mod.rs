@@ -10,4 +10,4 @@ mod write;
 
 pub(crate) use compression::Codec;
 pub(crate) use read::{Record, batches, last_offset, split};
-pub(crate) use write::{NewRecord, encode, replace_records, set_producer};
+pub(crate) use write::{NewRecord, encode, replace_records, reverse, set_producer};

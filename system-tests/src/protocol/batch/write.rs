@@ -2,6 +2,7 @@
 
 use super::Codec;
 use super::header::{self, HEADER_BYTES};
+use super::read::Batch;
 use crate::protocol::encode::put_varint;
 
 /// A record to encode.
@@ -93,6 +94,26 @@ pub(crate) fn replace_records(batch: &[u8], records: &[Vec<u8>]) -> Vec<u8> {
     header::COUNT.set(&mut bytes, records.len() as i64);
     seal(&mut bytes);
     bytes
+}
+
+/// Returns `batch` uncompressed, with its records in reverse order. The timestamps stay in theirs.
+pub(crate) fn reverse(batch: &Batch<'_>) -> anyhow::Result<Vec<u8>> {
+    let records = batch.records()?;
+    let mut reversed = Vec::new();
+    for (place, record) in records.iter().zip(records.iter().rev()) {
+        let headers = record.raw_headers()?.into_iter().map(|pair| pair.map(|bytes| bytes.map(Vec::from)));
+        reversed.push(NewRecord {
+            timestamp_ms: place.timestamp_ms,
+            key: record.key.map(Vec::from),
+            value: record.value.map(Vec::from),
+            headers: headers.collect(),
+            defects: Defects::default(),
+        });
+    }
+    let mut bytes = replace_records(batch.bytes, &[encode_records(&reversed)]);
+    header::COUNT.set(&mut bytes, records.len() as i64);
+    seal(&mut bytes);
+    Ok(bytes)
 }
 
 /// Sets a batch's length and checksum.

@@ -11,10 +11,9 @@ use kafka_protocol::messages::{
     ApiKey, BrokerId, DeleteRecordsRequest, MetadataResponse, ProduceRequest, ProduceResponse, RequestHeader,
 };
 use parking_lot::Mutex;
-use uuid::Uuid;
 
 use super::{Bug, Exchange, Handling, altered};
-use crate::protocol::batch::set_producer;
+use crate::protocol::batch::{batches, reverse, set_producer};
 use crate::protocol::typed::{decode_request, encode_request, encode_response};
 
 /// The bug affects one in this many requests.
@@ -31,22 +30,11 @@ pub(super) struct ProduceFilter {
     bug: Bug,
     full: FullPartitions,
     count: u64,
-    /// A Produce request that the proxy has acknowledged but is holding back. It is forwarded after the next request
-    /// for the same partition, which reorders the records.
-    held: Option<(PartitionId, Vec<u8>)>,
-}
-
-/// The topic name, topic id and index of a request's first partition.
-type PartitionId = (String, Uuid, i32);
-
-fn partition_id(request: &ProduceRequest) -> Option<PartitionId> {
-    let topic = request.topic_data.first()?;
-    Some((topic.name.to_string(), topic.topic_id, topic.partition_data.first()?.index))
 }
 
 impl ProduceFilter {
     pub(super) const fn new(bug: Bug, full: FullPartitions) -> Self {
-        Self { bug, full, count: 0, held: None }
+        Self { bug, full, count: 0 }
     }
 
     /// The exchanges that take the place of a Produce request.
@@ -60,7 +48,8 @@ impl ProduceFilter {
         }
         self.count += 1;
         let changed = match self.bug {
-            Bug::Loses | Bug::Reorders | Bug::Repeats => self.disorder(&header, request),
+            Bug::Loses | Bug::Repeats => self.disorder(&header, request),
+            Bug::Reorders => reversed(&header, request).map(|reversed| vec![reversed]),
             Bug::LosesTail if self.count > EVERY => {
                 acknowledged(&header, &request, self.count.cast_signed() << 20).map(|fake| vec![fake])
             }
@@ -71,27 +60,35 @@ impl ProduceFilter {
         changed.unwrap_or_else(|| vec![produced(version, self.bug, self.full.clone()).of(frame)])
     }
 
-    /// Drops, holds back or repeats one in [`EVERY`] requests.
-    fn disorder(&mut self, header: &RequestHeader, request: ProduceRequest) -> Option<Vec<Exchange>> {
+    /// Drops or repeats one in [`EVERY`] requests.
+    fn disorder(&self, header: &RequestHeader, request: ProduceRequest) -> Option<Vec<Exchange>> {
         let request = non_idempotent(request);
         let frame = encode_request(header, &request).ok()?;
         let is_due = self.count.is_multiple_of(EVERY);
-        let partition_id = partition_id(&request)?;
-        if is_due && self.bug != Bug::Repeats {
-            if self.bug == Bug::Reorders {
-                self.held = Some((partition_id, frame));
-            }
+        if is_due && self.bug == Bug::Loses {
             return Some(vec![acknowledged(header, &request, NO_OFFSET)?]);
         }
 
         let mut exchanges = vec![Handling::Forward.of(frame.clone())];
         if is_due {
             exchanges.push(Handling::DropResponse.of(frame));
-        } else if let Some((_, late)) = self.held.take_if(|(behind, _)| *behind == partition_id) {
-            exchanges.push(Handling::DropResponse.of(late));
         }
         Some(exchanges)
     }
+}
+
+/// Reverses the records of each batch. The client learns no offsets, so that only the order is wrong.
+fn reversed(header: &RequestHeader, mut request: ProduceRequest) -> Option<Exchange> {
+    for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
+        let batch = batches(partition.records.as_ref()?).next()?.ok()?;
+        partition.records = Some(reverse(&batch).ok()?.into());
+    }
+    let without_offsets = altered(header.request_api_version, |response: &mut ProduceResponse| {
+        for partition in response.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
+            partition.base_offset = NO_OFFSET;
+        }
+    });
+    Some(without_offsets.of(encode_request(header, &request).ok()?))
 }
 
 /// Acknowledges `request` without forwarding it.
@@ -123,7 +120,7 @@ fn deletion(header: &RequestHeader, request: &ProduceRequest) -> Option<Exchange
     Some(Handling::DropResponse.of(encode_request(&header, &request).ok()?))
 }
 
-/// Clears the producer id and sequence, so that the broker accepts duplicated and reordered batches.
+/// Clears the producer id and sequence, so that the broker accepts gaps and duplicated batches.
 fn non_idempotent(mut request: ProduceRequest) -> ProduceRequest {
     for partition in request.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
         let Some(records) = partition.records.take() else { continue };
