@@ -9,8 +9,8 @@ use super::http::HttpClient;
 use super::store::ListenerCredentials;
 use crate::config::{ConfigError, Properties, with_jvm_options};
 
-/// Builds the SASL server for one listener. Fails if a mechanism's keys or keytabs cannot be loaded.
-/// It lacks the mechanisms whose settings fail, and comes with the first such error.
+/// Builds the SASL server for one listener. It lacks the mechanisms whose settings, keys or keytabs cannot be
+/// loaded, and comes with the first such error.
 pub(crate) async fn sasl_server(
     properties: &Properties,
     listener: &str,
