@@ -43,11 +43,14 @@ pub(crate) struct Consumption {
     /// When each partition was assigned, by member and partition. An entry is removed when its first record
     /// arrives.
     assigned: BTreeMap<(u32, i32), Duration>,
+    /// The offset of the latest read of each partition, unless the partition has been assigned again since.
+    positions: BTreeMap<i32, i64>,
 }
 
 impl Consumption {
     pub(super) fn assign(&mut self, member: u32, partition: i32, at: Duration) {
         self.assigned.insert((member, partition), at);
+        self.positions.remove(&partition);
     }
 
     pub(super) fn add(&mut self, read: &Read) {
@@ -55,6 +58,7 @@ impl Consumption {
         self.count += 1;
         let last = self.last_offsets.entry(partition).or_insert(offset);
         *last = offset.max(*last);
+        self.positions.insert(partition, offset);
         if self.is_full() {
             return;
         }
@@ -96,6 +100,17 @@ impl Consumption {
         range.is_some_and(|(_, last)| offset <= *last)
     }
 
+    /// A partition whose owner has read records, and has no response to their commit yet.
+    pub(crate) fn uncommitted(&self) -> Option<i32> {
+        for (&partition, &read) in &self.positions {
+            if !self.commits.iter().rev().any(|commit| commit.partition == partition && commit.offset > read)
+            {
+                return Some(partition);
+            }
+        }
+        None
+    }
+
     /// The highest offset that was read, by partition.
     pub(super) const fn last_offsets(&self) -> &BTreeMap<i32, i64> {
         &self.last_offsets
@@ -119,6 +134,22 @@ impl Consumption {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_commit_is_due_until_it_covers_the_latest_read_or_the_partition_moves() {
+        let at = Duration::ZERO;
+        let read = |offset| Read { reader: 0, assignment: 0, partition: 1, offset, stamp: None, read_at: at };
+        let commit = |offset| Commit { partition: 1, offset, is_acknowledged: true, done_at: at };
+        let mut consumption = Consumption::default();
+        consumption.add(&read(9));
+        consumption.commits.push(commit(9));
+        assert_eq!(consumption.uncommitted(), Some(1));
+        consumption.commits.push(commit(10));
+        assert_eq!(consumption.uncommitted(), None);
+        consumption.add(&read(10));
+        consumption.assign(2, 1, at);
+        assert_eq!(consumption.uncommitted(), None);
+    }
 
     #[test]
     fn offsets_that_arrive_in_any_order_are_known_exactly() {

@@ -106,11 +106,16 @@ impl TestContext {
         is_healthy: bool,
     ) -> anyhow::Result<(Vec<Read>, Vec<Finding>)> {
         let id = group.id.clone();
-        // Wait for the first offset commit: members commit only twice a second, so a short scenario may have none
-        // yet.
+        // Members commit only twice a second. Wait for that, because the commit of a leaving member is not recorded,
+        // and could replace an offset that the broker has stored wrongly.
         if is_healthy && group.group_type != GroupType::Share && group.count() > 0 {
             let has_committed = || group.inspect(|it| it.commits.iter().any(|commit| commit.is_acknowledged));
             wait::until(self.timeout, || {
+                if let Some(partition) = group.inspect(|it| it.uncommitted()) {
+                    return Ok(Probe::NotYet(format!(
+                        "it has not committed its reads of partition {partition}"
+                    )));
+                }
                 Ok(Probe::holds(has_committed(), || "it has committed nothing".into()))
             })?;
         }
