@@ -141,3 +141,24 @@ async fn fetches_with_an_unregistered_epoch_do_not_displace_the_follower() {
     assert_eq!(cluster.partition("t", 1).await.unwrap().isr_nodes.len(), 2);
     cluster.stop().await;
 }
+
+/// The follower needs the leader's log start offset, and no later write makes the leader send it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_truncates_rejoins_an_idle_leader_with_a_later_start() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.configure((2, "t"), "min.insync.replicas", "1").await;
+    cluster.configure((2, "t"), "unclean.leader.election.enable", "true").await;
+    cluster.produce_until_accepted("t", "on both", 100).await;
+    cluster.produce_until_accepted("t", "on both too", 100).await;
+    cluster.stop_member(3).await;
+    cluster.produce_until_accepted("t", "diverges", 100).await;
+    cluster.stop_member(2).await;
+    cluster.start_member(3).await;
+    cluster.until_partition("the shorter log leads", "t", |it| it.leader_id.0 == 3).await;
+    cluster.plimsoll(1, &["topic", "trim", "t", "--offsets", "0=1", "--yes"]).await.unwrap();
+
+    cluster.start_member(2).await;
+    cluster.until_partition("the follower rejoins", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.stop().await;
+}

@@ -75,7 +75,7 @@ struct Wanted {
     key: Key,
     requested: FetchPartition,
     replica: Option<Watched>,
-    /// The high watermark and log start offset last sent to the follower.
+    /// The high watermark and log start offset last sent to the follower since it named the partition.
     last_sent: Option<(i64, i64)>,
     is_pending: bool,
     was_served: bool,
@@ -175,6 +175,8 @@ impl State {
             };
             if let Some(wanted) = self.wanted.get_mut(&slot) {
                 wanted.requested = requested;
+                // The follower ignores the offsets in a response that makes it truncate, or is from an earlier epoch.
+                wanted.last_sent = None;
             }
             self.mark_pending(slot);
         }
