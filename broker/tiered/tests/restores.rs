@@ -185,7 +185,8 @@ async fn a_restored_log_keeps_its_records_and_gains_the_intact_later_ones() {
     }
 }
 
-async fn catch_up_after_trim(restored: &Replica, original: &Replica, trim: i64) {
+/// A store in which `restored` finds the records of `original` from `trim` on.
+async fn trimmed_store(restored: &Replica, original: &Replica, trim: i64) -> tempfile::TempDir {
     let (home, tier) = open_store();
     original.log.set_start_offset(Offset(trim)).await.unwrap();
     let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
@@ -194,7 +195,11 @@ async fn catch_up_after_trim(restored: &Replica, original: &Replica, trim: i64) 
     let [from, to] = [original, restored].map(|it| wire::ids::uuid_to_string(it.log.topic_id().0));
     let topics = find(home.path(), "topics").unwrap();
     fs::rename(topics.join(from), topics.join(to)).unwrap();
+    home
+}
 
+async fn catch_up_after_trim(restored: &Replica, original: &Replica, trim: i64) {
+    let home = trimmed_store(restored, original, trim).await;
     let remote = connect(&home).log(restored.log.clone());
     assert!(remote.catch_up(LeaderEpoch(1), u64::MAX).await.unwrap().is_none());
     restored.log.set_high_watermark(restored.log.end_offset());
@@ -229,5 +234,38 @@ async fn appended_records_leave_no_transaction_open() {
         catch_up_after_trim(&restored, &original, 1).await;
         assert_eq!(restored.log.last_stable_offset(), Offset(5));
         assert_eq!(restored.visible(i64::MAX), Vec::from_iter(0..3 + i64::from(committed)));
+    }
+}
+
+#[tokio::test]
+async fn a_store_that_fails_at_any_point_leaves_no_transaction_open() {
+    for fails_at in [4, 6, 8] {
+        let (machine, _entered) = Machine::enter();
+        let original = Replica::new(&machine, config(SMALL, false));
+        original.put(&[0, 1]);
+        let restored = original.copy();
+        original.put(&[2, 3, 4]);
+        original.send(2, 0, &[5]);
+        original.put(&[6, 7, 8, 9, 10, 11]);
+        original.end(2, true);
+        let home = trimmed_store(&restored, &original, 1).await;
+
+        let away = tempfile::tempdir().unwrap();
+        let remote = connect(&home).log(restored.log.clone());
+        let mut catching_up = std::pin::pin!(remote.catch_up(LeaderEpoch(1), u64::MAX));
+        let interrupted = std::future::poll_fn(|context| {
+            if restored.log.end_offset() >= Offset(fails_at) && home.path().exists() {
+                fs::rename(home.path(), away.path()).unwrap();
+            }
+            catching_up.poll_unpin(context)
+        });
+        assert!(!interrupted.await.unwrap_err().is_loss(), "{fails_at}");
+        assert_eq!(restored.log.last_stable_offset(), restored.log.end_offset(), "{fails_at}");
+
+        fs::rename(away.path(), home.path()).unwrap();
+        let remote = connect(&home).log(restored.log.clone());
+        assert!(remote.catch_up(LeaderEpoch(1), u64::MAX).await.unwrap().is_none());
+        restored.log.set_high_watermark(restored.log.end_offset());
+        assert_eq!(restored.visible(i64::MAX), Vec::from_iter(0..12), "{fails_at}");
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures::future::join_all;
-use storage::{History, Origin, ProducerSnapshot, now_ms};
-use wire::batch::{BatchBuilder, Batches, Marker};
+use storage::{AbortedTransaction, History, Origin, ProducerSnapshot, now_ms};
+use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker};
 use wire::ids::{LeaderEpoch, Offset, ProducerId};
 
 use super::{RemoteLog, Restart};
@@ -16,8 +16,31 @@ use crate::inventory::Inventory;
 const CONFIRMATIONS_AT_ONCE: usize = 16;
 const READ_BYTES: usize = 1 << 20;
 
-/// Whether the last appended batch of each transactional producer was committed.
-type Outcomes = BTreeMap<ProducerId, bool>;
+/// The transactions among the appended records.
+struct Transactions {
+    /// For each one whose marker has not been appended, whether it was committed.
+    open: BTreeMap<ProducerId, bool>,
+    /// The highest offset before which none was open.
+    closed_end: Offset,
+}
+
+impl Transactions {
+    fn add(&mut self, header: &BatchHeader, aborted: &[AbortedTransaction]) {
+        if header.attributes.is_control() {
+            self.open.remove(&header.producer_id);
+        } else if header.attributes.is_transactional() {
+            // Only decided transactions are uploaded, so one that is not aborted is committed.
+            let is_aborted = aborted.iter().any(|aborted| {
+                aborted.producer_id == header.producer_id
+                    && (aborted.first_offset..=aborted.last_offset).contains(&header.base_offset)
+            });
+            self.open.insert(header.producer_id, !is_aborted);
+        }
+        if self.open.is_empty() {
+            self.closed_end = header.next_offset();
+        }
+    }
+}
 
 impl RemoteLog {
     /// Takes over the later records of this log's history that the store has, up to the first that it has lost. The
@@ -30,7 +53,7 @@ impl RemoteLog {
     ///
     /// # Errors
     /// When the store or an append fails, or the later records must be appended and do not fit. The log then has its
-    /// own records, and any part of the later ones.
+    /// own records, and any part of the later ones that leaves no transaction open.
     pub async fn catch_up(
         &self,
         epoch: LeaderEpoch,
@@ -147,17 +170,21 @@ impl RemoteLog {
         last_epoch: LeaderEpoch,
         epoch: LeaderEpoch,
     ) -> Result<(), RemoteError> {
-        let mut outcomes = Outcomes::new();
+        let mut transactions = Transactions { open: BTreeMap::new(), closed_end: self.log.end_offset() };
         for span in spans {
-            match self.append(span, last_epoch, &mut outcomes).await {
+            match self.append(span, last_epoch, &mut transactions).await {
                 Ok(()) => {}
                 Err(error) if error.is_loss() => break,
-                Err(error) => return Err(error),
+                Err(error) => {
+                    // Markers would take the offsets of records that a later attempt can still append.
+                    self.log.truncate_to(transactions.closed_end).await?;
+                    return Err(error);
+                }
             }
         }
 
         for (id, producer) in self.log.active_producers().await? {
-            let (Some(_), Some(&committed)) = (producer.transaction_start, outcomes.get(&id)) else {
+            let (Some(_), Some(&committed)) = (producer.transaction_start, transactions.open.get(&id)) else {
                 continue;
             };
             let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
@@ -171,26 +198,17 @@ impl RemoteLog {
         &self,
         mut span: Span,
         last_epoch: LeaderEpoch,
-        outcomes: &mut Outcomes,
+        transactions: &mut Transactions,
     ) -> Result<(), RemoteError> {
         while !span.offsets.is_empty() {
             let records = self.read_span(span.clone(), READ_BYTES).await?;
-            for batch in Batches::new(records.batches.clone()).map_while(Result::ok) {
-                let header = batch.header;
-                if !header.attributes.is_transactional() || header.attributes.is_control() {
-                    continue;
-                }
-                // Only decided transactions are uploaded, so one that is not aborted is committed.
-                let is_aborted = records.aborted.iter().any(|aborted| {
-                    aborted.producer_id == header.producer_id
-                        && (aborted.first_offset..=aborted.last_offset).contains(&header.base_offset)
-                });
-                outcomes.insert(header.producer_id, !is_aborted);
-            }
             if !records.batches.is_empty() {
-                self.log.append_follower(records.batches, last_epoch).await?;
+                self.log.append_follower(records.batches.clone(), last_epoch).await?;
                 // Only committed records are uploaded.
                 self.log.set_high_watermark(self.log.end_offset());
+            }
+            for batch in Batches::new(records.batches).map_while(Result::ok) {
+                transactions.add(&batch.header, &records.aborted);
             }
             span.offsets.start = records.next_offset;
         }
