@@ -207,3 +207,26 @@ async fn other_dynamic_settings_apply_after_a_restart_with_an_unusable_mechanism
     assert_eq!(log_in(&connect(&server).await.0, ALICE, 2).await.error_code, 0);
     server.logged("offering only the SASL mechanisms that work.*CLIENTS").await;
 }
+
+#[tokio::test]
+async fn a_removed_user_stays_out_after_a_restart_with_a_misspelled_mechanism() {
+    let settings =
+        |protocol| format!("{PLAIN}listener.security.protocol.map=CLIENTS:{protocol},CONTROLLER:PLAINTEXT");
+    // Nothing loads the SASL settings of this listener yet, as with those of a stopped broker.
+    let mut server = Server::started(&Authority::new("ca"), &settings("PLAINTEXT")).await;
+    let client = Client::connect(&server.address("CLIENTS").await, "test").await.unwrap();
+    let changes = [
+        ("listener.name.clients.sasl.enabled.mechanisms", "PLAIN,SCRAM"),
+        ("listener.name.clients.plain.sasl.jaas.config", ONLY_ALICE),
+    ];
+    alter(&client, &changes).await.unwrap();
+
+    server.stop().await;
+    server.configure(&settings("SASL_PLAINTEXT"));
+    server.spawn();
+    let client = Client::connect(&server.address("CLIENTS").await, "test").await.unwrap();
+    assert_eq!(log_in(&client, BOB, 2).await.error_code, SaslAuthenticationFailed.code());
+    let client = Client::connect(&server.address("CLIENTS").await, "test").await.unwrap();
+    assert_eq!(log_in(&client, ALICE, 2).await.error_code, 0);
+    server.logged("offering only the SASL mechanisms that work.*CLIENTS.*SCRAM").await;
+}

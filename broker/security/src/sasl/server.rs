@@ -118,8 +118,8 @@ impl SaslServer {
             }
         };
         let mut factories = Vec::new();
-        let mut failure = None;
-        for mechanism in enabled(&settings)? {
+        let (mechanisms, mut failure) = enabled(&settings);
+        for mechanism in mechanisms {
             match load(mechanism) {
                 Ok(factory) => factories.push((mechanism, factory)),
                 Err(error) => failure = failure.or(Some(error)),
@@ -148,16 +148,22 @@ impl fmt::Debug for SaslServer {
     }
 }
 
-fn enabled(settings: &Settings<'_>) -> Result<Vec<Mechanism>, SettingError> {
+/// The enabled mechanisms, and the error for the first unknown name among them.
+fn enabled(settings: &Settings<'_>) -> (Vec<Mechanism>, Option<SettingError>) {
     const KEY: &str = "sasl.enabled.mechanisms";
     let mut mechanisms = Vec::new();
+    let mut failure = None;
     for name in settings.list(KEY) {
-        let mechanism = Mechanism::parse(name).map_err(|reason| settings.error(KEY, reason))?;
-        if !mechanisms.contains(&mechanism) {
-            mechanisms.push(mechanism);
+        match Mechanism::parse(name) {
+            Ok(mechanism) if mechanisms.contains(&mechanism) => {}
+            Ok(mechanism) => mechanisms.push(mechanism),
+            Err(reason) => failure = failure.or(Some(settings.error(KEY, reason))),
         }
     }
-    Ok(if mechanisms.is_empty() { vec![Mechanism::Gssapi] } else { mechanisms })
+    if mechanisms.is_empty() && failure.is_none() {
+        mechanisms.push(Mechanism::Gssapi);
+    }
+    (mechanisms, failure)
 }
 
 /// The server's state for one SASL authentication exchange with a client.
