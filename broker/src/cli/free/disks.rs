@@ -81,9 +81,9 @@ impl Disk {
         self.is_full() && self.is_short()
     }
 
-    /// Whether the same directory needs clearly less in a `later` measurement.
+    /// Whether the same directory needs clearly less in a `later` measurement, or is missing from it.
     pub(super) fn needs_less_in(&self, later: &[Self]) -> bool {
-        let Some(later) = later.iter().find(|disk| disk.place == self.place) else { return false };
+        let Some(later) = later.iter().find(|disk| disk.place == self.place) else { return true };
         // The need of a directory that is online again is for its watermark, and cannot be compared.
         let has_returned = (self.is_full() && !later.is_full()) || (later.is_relieved && !self.is_relieved);
         has_returned || !later.needed().and_part(8).covers(self.needed())
@@ -160,6 +160,6 @@ mod tests {
         assert!(full.needs_less_in(&[disk("saturated", 80)]));
         assert!(!full.needs_less_in(&[disk("saturated", 95)]));
         assert!(!online.needs_less_in(&[disk("saturated", 100)]));
-        assert!(!full.needs_less_in(&[]));
+        assert!(full.needs_less_in(&[]));
     }
 }
