@@ -269,3 +269,23 @@ async fn a_store_that_fails_at_any_point_leaves_no_transaction_open() {
         assert_eq!(restored.visible(i64::MAX), Vec::from_iter(0..12), "{fails_at}");
     }
 }
+
+/// A crash while catching up leaves such a log.
+#[tokio::test]
+async fn a_transaction_that_the_log_already_has_ends_as_in_the_store() {
+    for committed in [false, true] {
+        for later in [&[][..], &[4, 5]] {
+            let (machine, _entered) = Machine::enter();
+            let original = Replica::new(&machine, config(SMALL, false));
+            original.put(&[0, 1]);
+            original.send(2, 0, &[2]);
+            original.put(&[3]);
+            let restored = original.copy();
+            original.put(later);
+            original.end(2, committed);
+            catch_up_after_trim(&restored, &original, 1).await;
+            assert_eq!(restored.log.last_stable_offset(), original.log.end_offset(), "{committed} {later:?}");
+            assert_eq!(restored.visible(i64::MAX).contains(&2), committed, "{later:?}");
+        }
+    }
+}

@@ -145,7 +145,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The offset from which the store has later records than the log, if it has any.
+    /// The offset from which the store has later records or transaction outcomes than the log, if it has any.
     async fn stale_from(
         &self,
         partition: &Partition,
@@ -164,8 +164,12 @@ impl ReplicaManager {
                 return Ok(Some(lost.offsets.start));
             }
         }
-        let has_later = tier.reaches(partition.id().topic_id, name.partition, end).await?;
-        Ok(has_later.then_some(end))
+        // A log that has caught up may still lack the markers of its last transactions.
+        let producers = log.active_producers().await.unwrap_or_default();
+        let has_open = producers.iter().any(|(_, producer)| producer.transaction_start.is_some());
+        let first_needed = if has_open { end.plus(-1) } else { end };
+        let is_stale = tier.reaches(partition.id().topic_id, name.partition, first_needed).await?;
+        Ok(is_stale.then_some(end))
     }
 
     /// The store, if the topic is tiered.

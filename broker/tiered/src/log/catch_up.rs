@@ -16,11 +16,11 @@ use crate::inventory::Inventory;
 const CONFIRMATIONS_AT_ONCE: usize = 16;
 const READ_BYTES: usize = 1 << 20;
 
-/// The transactions among the appended records.
+/// The log's transactions whose outcomes the store knows.
 struct Transactions {
     /// For each one whose marker has not been appended, whether it was committed.
     open: BTreeMap<ProducerId, bool>,
-    /// The highest offset before which none was open.
+    /// The log's end when none was open, or before the first append.
     closed_end: Offset,
 }
 
@@ -29,17 +29,20 @@ impl Transactions {
         if header.attributes.is_control() {
             self.open.remove(&header.producer_id);
         } else if header.attributes.is_transactional() {
-            // Only decided transactions are uploaded, so one that is not aborted is committed.
-            let is_aborted = aborted.iter().any(|aborted| {
-                aborted.producer_id == header.producer_id
-                    && (aborted.first_offset..=aborted.last_offset).contains(&header.base_offset)
-            });
-            self.open.insert(header.producer_id, !is_aborted);
+            self.open
+                .insert(header.producer_id, is_committed(header.producer_id, header.base_offset, aborted));
         }
         if self.open.is_empty() {
             self.closed_end = header.next_offset();
         }
     }
+}
+
+/// Only decided transactions are uploaded, so one that is not aborted is committed.
+fn is_committed(producer: ProducerId, offset: Offset, aborted: &[AbortedTransaction]) -> bool {
+    !aborted
+        .iter()
+        .any(|it| it.producer_id == producer && (it.first_offset..=it.last_offset).contains(&offset))
 }
 
 impl RemoteLog {
@@ -81,11 +84,13 @@ impl RemoteLog {
         let from = own.end.max(deleted_end);
         let later = self.intact_spans(&mut catalog, &history, from..history.end).await?;
         let end = later.last().map_or(from, |span| span.offsets.end);
+        let kept_start = own.local_start.max(deleted_end).min(own.end);
+        let known_from = if agrees { kept_start } else { own.end };
         if end == own.end {
-            return Ok(None);
+            let open = self.open_transactions(&catalog, &history, known_from).await?;
+            return self.end_transactions(&open, epoch).await.map(|()| None);
         }
 
-        let kept_start = own.local_start.max(deleted_end).min(own.end);
         let copies = self.intact_spans(&mut catalog, &history, kept_start..own.end).await?;
         let has_copies = agrees && copies.last().map_or(kept_start, |span| span.offsets.end) >= own.end;
         if !has_copies || kept_start > own.local_start {
@@ -96,7 +101,9 @@ impl RemoteLog {
                 {
                     self.abort_before(first, own_epoch).await?;
                 }
-                return self.append_all(later, stored.last_epoch, epoch).await.map(|()| None);
+                let mut open = self.open_transactions(&catalog, &history, known_from).await?;
+                self.append_all(later, stored.last_epoch, &mut open).await?;
+                return self.end_transactions(&open, epoch).await.map(|()| None);
             }
             if !has_copies {
                 return Err(RemoteError::Unavailable(format!(
@@ -162,17 +169,43 @@ impl RemoteLog {
         Ok(())
     }
 
-    /// Appends `spans`, up to any damaged record. The markers of their last transactions were never uploaded, and a
-    /// restored coordinator does not know those transactions, so this writes the markers.
+    /// The log's open transactions that begin at `from` or later, with a record that the store has.
+    async fn open_transactions(
+        &self,
+        catalog: &Catalog,
+        history: &History,
+        from: Offset,
+    ) -> Result<Transactions, RemoteError> {
+        let mut open = BTreeMap::new();
+        for (id, producer) in self.log.active_producers().await? {
+            if let Some(start) = producer.transaction_start
+                && start >= from
+                && let Some(span) = catalog.copies(start, history).into_iter().next()
+            {
+                match self.manifest(&span.segment).await {
+                    Ok(manifest) => {
+                        open.insert(
+                            id,
+                            is_committed(id, start, &manifest.aborted_among(start..start.plus(1))),
+                        );
+                    }
+                    Err(error) if error.is_loss() => {}
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(Transactions { open, closed_end: self.log.end_offset() })
+    }
+
+    /// Appends `spans`, up to any damaged record.
     async fn append_all(
         &self,
         spans: Vec<Span>,
         last_epoch: LeaderEpoch,
-        epoch: LeaderEpoch,
+        transactions: &mut Transactions,
     ) -> Result<(), RemoteError> {
-        let mut transactions = Transactions { open: BTreeMap::new(), closed_end: self.log.end_offset() };
         for span in spans {
-            match self.append(span, last_epoch, &mut transactions).await {
+            match self.append(span, last_epoch, transactions).await {
                 Ok(()) => {}
                 Err(error) if error.is_loss() => break,
                 Err(error) => {
@@ -182,7 +215,16 @@ impl RemoteLog {
                 }
             }
         }
+        Ok(())
+    }
 
+    /// Writes the markers that were never uploaded. The coordinator has completed their transactions, or was restored
+    /// and does not know them.
+    async fn end_transactions(
+        &self,
+        transactions: &Transactions,
+        epoch: LeaderEpoch,
+    ) -> Result<(), RemoteError> {
         for (id, producer) in self.log.active_producers().await? {
             let (Some(_), Some(&committed)) = (producer.transaction_start, transactions.open.get(&id)) else {
                 continue;
