@@ -162,3 +162,16 @@ async fn a_follower_that_truncates_rejoins_an_idle_leader_with_a_later_start() {
     cluster.until_partition("the follower rejoins", "t", |it| it.isr_nodes.len() == 2).await;
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_follower_learns_of_its_leaders_retention() {
+    let interval = |id| if id == 1 { "100" } else { "3600000" }.to_owned();
+    let cluster = Cluster::start_with(2, |id| vec![("log.retention.check.interval.ms", interval(id))]).await;
+    cluster.create_topic_on("t", &[1, 2]).await;
+    cluster.produce_until_accepted("t", "expires", 100).await;
+    cluster.configure((2, "t"), "retention.ms", "3000").await;
+
+    until("the follower starts after the record", async || cluster.log_start("t", 2).await == Some(1)).await;
+    cluster.delete_records("t").await;
+    cluster.stop().await;
+}

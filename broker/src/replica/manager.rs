@@ -182,6 +182,7 @@ impl ReplicaManager {
         manager.spawn(Arc::clone(&manager).start_reconciliations(unreconciled));
         manager.spawn(Arc::clone(&manager).start_excess_replicas());
         manager.spawn(Arc::clone(&manager).tick());
+        manager.spawn(Arc::clone(&manager).announce_log_starts());
         manager.spawn(Arc::clone(&manager).follow_log_starts());
         manager.spawn(Arc::clone(&manager).follow_disabled_tiering());
         manager

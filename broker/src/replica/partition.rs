@@ -3,7 +3,7 @@
 mod append;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -35,6 +35,8 @@ pub struct Partition {
     purgatory: Arc<Purgatory>,
     /// The follower fetch sessions to notify when this partition changes.
     subscribers: Subscribers,
+    /// The log start offset at the last call of [`Self::announce_start`].
+    announced_start: AtomicI64,
     throttled: Throttled,
     pub(crate) traffic: Arc<Traffic>,
     /// Whether this replica may keep replicating into the reserved space of its saturated (full) directory.
@@ -67,6 +69,7 @@ impl Partition {
             role: Mutex::default(),
             purgatory: Arc::default(),
             subscribers: Subscribers::default(),
+            announced_start: AtomicI64::default(),
             throttled: Throttled::default(),
             traffic,
             uses_reserve: AtomicBool::new(false),
@@ -297,6 +300,14 @@ impl Partition {
         let start = self.log.set_start_offset(offset).await?;
         self.subscribers.mark_dirty(WakePolicy::Later);
         Ok(start)
+    }
+
+    /// Notifies the followers if the log start offset has moved since the last call.
+    pub(super) fn announce_start(&self) {
+        let start = self.log.start_offset().0;
+        if self.announced_start.swap(start, Ordering::Relaxed) != start {
+            self.subscribers.mark_dirty(WakePolicy::Later);
+        }
     }
 
     /// Truncates the log at the point where it diverges from the leader's log (KIP-595). `epoch` and `end` are the

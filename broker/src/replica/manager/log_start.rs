@@ -1,5 +1,4 @@
-//! Advances the log start offset of each replica in a saturated (full) directory to match its leader's. These
-//! replicas may have stopped fetching, so without this `DeleteRecords` would free no space on them.
+//! Brings a leader's log start offset to the replicas that fetch no records.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -25,6 +24,18 @@ const EARLIEST: i64 = -2;
 type Followed = BTreeMap<String, BTreeMap<i32, (Arc<Partition>, LeaderEpoch)>>;
 
 impl ReplicaManager {
+    /// Retention and tiering move a log's start without its replica, and a fetch session reads no idle partition.
+    pub(super) async fn announce_log_starts(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            for partition in self.partitions() {
+                partition.announce_start();
+            }
+        }
+    }
+
+    /// Replicas in a saturated (full) directory may have stopped fetching, so without this `DeleteRecords` would free
+    /// no space on them.
     pub(super) async fn follow_log_starts(self: Arc<Self>) {
         loop {
             tokio::time::sleep(INTERVAL).await;

@@ -1,6 +1,7 @@
 //! After the last event: everything must recover, have all records, and keep them over a restart.
 
 mod files;
+mod log_starts;
 mod recovery;
 mod sabotage;
 
@@ -59,6 +60,7 @@ impl World {
         self.wait_for_transactions(session).await?;
         self.check_idle().await;
         self.read_all_records(session).await?;
+        self.check_log_starts(session).await?;
         let before = self.read_all_offsets(session).await?;
         self.sabotage_offsets(session).await;
 
