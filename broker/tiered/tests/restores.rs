@@ -270,22 +270,58 @@ async fn a_store_that_fails_at_any_point_leaves_no_transaction_open() {
     }
 }
 
-/// A crash while catching up leaves such a log.
+/// A crash while catching up leaves such a log too.
 #[tokio::test]
 async fn a_transaction_that_the_log_already_has_ends_as_in_the_store() {
-    for committed in [false, true] {
-        for later in [&[][..], &[4, 5]] {
+    // The log is behind the store, level with it, or ahead of it.
+    for (own, later) in [(&[][..], &[4, 5][..]), (&[], &[]), (&[4], &[])] {
+        for (committed, trim) in [(false, 1), (true, 1), (false, 3), (true, 3)] {
+            let case = format!("{own:?}, then {later:?}, committed: {committed}, trim to {trim}");
             let (machine, _entered) = Machine::enter();
             let original = Replica::new(&machine, config(SMALL, false));
             original.put(&[0, 1]);
             original.send(2, 0, &[2]);
-            original.put(&[3]);
+            original.send(2, 1, &[3]);
+            original.put(own);
             let restored = original.copy();
             original.put(later);
             original.end(2, committed);
-            catch_up_after_trim(&restored, &original, 1).await;
-            assert_eq!(restored.log.last_stable_offset(), original.log.end_offset(), "{committed} {later:?}");
-            assert_eq!(restored.visible(i64::MAX).contains(&2), committed, "{later:?}");
+            catch_up_after_trim(&restored, &original, trim).await;
+            assert_eq!(restored.log.last_stable_offset(), original.log.end_offset(), "{case}");
+            assert_eq!(restored.visible(i64::MAX).contains(&3), committed, "{case}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_transaction_that_was_compacted_away_before_the_upload_is_not_committed() {
+    let (machine, _entered) = Machine::enter();
+    let original = Replica::new(&machine, config(SMALL, true));
+    original.put(&[0, 1]);
+    original.send(2, 0, &[2]);
+    original.put(&[3]);
+    let restored = original.copy();
+    original.put(&[4, 5]);
+    original.end(2, false);
+    // Compaction keeps the header of a producer's last batch.
+    original.send(2, 1, &[7]);
+    original.compact();
+    original.log.configure(config(SMALL, false)).await.unwrap();
+    catch_up_after_trim(&restored, &original, 1).await;
+    assert_eq!(restored.visible(i64::MAX), [0, 1, 3, 4, 5]);
+}
+
+/// The log led without the marker while the store failed, and the producer began its next transaction.
+#[tokio::test]
+async fn an_outcome_does_not_apply_to_the_records_of_a_later_leader() {
+    let (machine, _entered) = Machine::enter();
+    let original = Replica::new(&machine, config(SMALL, false));
+    original.put(&[0, 1, 2]);
+    original.send(2, 0, &[3]);
+    let restored = original.copy();
+    original.end(2, true);
+    let next = batch(2, 1, &[4], Some(b"undecided"));
+    restored.log.append_leader(next, LeaderEpoch(1), storage::Origin::Coordinator).await.unwrap();
+    catch_up_after_trim(&restored, &original, 1).await;
+    assert_eq!((restored.log.last_stable_offset(), restored.log.end_offset()), (Offset(3), Offset(5)));
 }

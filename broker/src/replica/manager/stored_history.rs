@@ -101,7 +101,7 @@ impl ReplicaManager {
     }
 
     /// This is every start of a partition's only replica after a crash, so a failing store must not stop it. It fails
-    /// only once the store has shown that it has later records, and the topic does not allow unclean elections.
+    /// only once the store has shown that the log is stale, and the topic does not allow unclean elections.
     async fn continue_stale(
         &self,
         partition: &Arc<Partition>,
@@ -164,10 +164,10 @@ impl ReplicaManager {
                 return Ok(Some(lost.offsets.start));
             }
         }
-        // A log that has caught up may still lack the markers of its last transactions.
+        // A log that has every remote record may still lack the markers of their transactions.
         let producers = log.active_producers().await.unwrap_or_default();
-        let has_open = producers.iter().any(|(_, producer)| producer.transaction_start.is_some());
-        let first_needed = if has_open { end.plus(-1) } else { end };
+        let first_open = producers.iter().filter_map(|(_, producer)| producer.transaction_start).min();
+        let first_needed = first_open.map_or(end, |start| start.max(log.start_offset()));
         let is_stale = tier.reaches(partition.id().topic_id, name.partition, first_needed).await?;
         Ok(is_stale.then_some(end))
     }

@@ -1,13 +1,13 @@
 //! Brings a stale or restored log up to the end of the partition's remote records, without losing a local one.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures::future::join_all;
-use storage::{AbortedTransaction, History, Origin, ProducerSnapshot, now_ms};
-use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker};
-use wire::ids::{LeaderEpoch, Offset, ProducerId};
+use storage::{History, ProducerSnapshot};
+use wire::batch::Batches;
+use wire::ids::{LeaderEpoch, Offset};
 
+use super::transactions::Transactions;
 use super::{RemoteLog, Restart};
 use crate::RemoteError;
 use crate::catalog::{Catalog, Span};
@@ -15,35 +15,6 @@ use crate::inventory::Inventory;
 
 const CONFIRMATIONS_AT_ONCE: usize = 16;
 const READ_BYTES: usize = 1 << 20;
-
-/// The log's transactions whose outcomes the store knows.
-struct Transactions {
-    /// For each one whose marker has not been appended, whether it was committed.
-    open: BTreeMap<ProducerId, bool>,
-    /// The log's end when none was open, or before the first append.
-    closed_end: Offset,
-}
-
-impl Transactions {
-    fn add(&mut self, header: &BatchHeader, aborted: &[AbortedTransaction]) {
-        if header.attributes.is_control() {
-            self.open.remove(&header.producer_id);
-        } else if header.attributes.is_transactional() {
-            self.open
-                .insert(header.producer_id, is_committed(header.producer_id, header.base_offset, aborted));
-        }
-        if self.open.is_empty() {
-            self.closed_end = header.next_offset();
-        }
-    }
-}
-
-/// Only decided transactions are uploaded, so one that is not aborted is committed.
-fn is_committed(producer: ProducerId, offset: Offset, aborted: &[AbortedTransaction]) -> bool {
-    !aborted
-        .iter()
-        .any(|it| it.producer_id == producer && (it.first_offset..=it.last_offset).contains(&offset))
-}
 
 impl RemoteLog {
     /// Takes over the later records of this log's history that the store has, up to the first that it has lost. The
@@ -76,7 +47,7 @@ impl RemoteLog {
             .first()
             .is_some_and(|&(first_epoch, known_from)| own.end <= known_from && own_epoch <= first_epoch);
         // Any other remote log is a history that the partition has left.
-        if !agrees && !may_agree {
+        if own.end < history.end && !agrees && !may_agree {
             let partition = self.log.topic_partition();
             tracing::warn!(%partition, end = %own.end, remote_end = %history.end, "the remote records are not known to follow this log, so their offsets are used again");
             return Ok(None);
@@ -84,13 +55,12 @@ impl RemoteLog {
         let from = own.end.max(deleted_end);
         let later = self.intact_spans(&mut catalog, &history, from..history.end).await?;
         let end = later.last().map_or(from, |span| span.offsets.end);
-        let kept_start = own.local_start.max(deleted_end).min(own.end);
-        let known_from = if agrees { kept_start } else { own.end };
         if end == own.end {
-            let open = self.open_transactions(&catalog, &history, known_from).await?;
+            let open = self.open_transactions(&catalog, &history, deleted_end).await?;
             return self.end_transactions(&open, epoch).await.map(|()| None);
         }
 
+        let kept_start = own.local_start.max(deleted_end).min(own.end);
         let copies = self.intact_spans(&mut catalog, &history, kept_start..own.end).await?;
         let has_copies = agrees && copies.last().map_or(kept_start, |span| span.offsets.end) >= own.end;
         if !has_copies || kept_start > own.local_start {
@@ -101,7 +71,7 @@ impl RemoteLog {
                 {
                     self.abort_before(first, own_epoch).await?;
                 }
-                let mut open = self.open_transactions(&catalog, &history, known_from).await?;
+                let mut open = self.open_transactions(&catalog, &history, deleted_end).await?;
                 self.append_all(later, stored.last_epoch, &mut open).await?;
                 return self.end_transactions(&open, epoch).await.map(|()| None);
             }
@@ -152,51 +122,6 @@ impl RemoteLog {
         }
     }
 
-    /// Aborts the open transactions, at offsets of the deleted records before `span`. Their markers may be among those,
-    /// and a producer's later commit must not apply to them.
-    async fn abort_before(&self, span: &Span, epoch: LeaderEpoch) -> Result<(), RemoteError> {
-        let records = self.read_span(span.clone(), 1).await?;
-        let first = Batches::new(records.batches).find_map(Result::ok);
-        let gap_end = first.map_or(span.offsets.start, |batch| batch.header.base_offset);
-        for (id, producer) in self.log.active_producers().await? {
-            if producer.transaction_start.is_some() && self.log.end_offset() < gap_end {
-                let marker =
-                    Marker { committed: false, coordinator_epoch: producer.coordinator_epoch.max(0) };
-                let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
-                self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The log's open transactions that begin at `from` or later, with a record that the store has.
-    async fn open_transactions(
-        &self,
-        catalog: &Catalog,
-        history: &History,
-        from: Offset,
-    ) -> Result<Transactions, RemoteError> {
-        let mut open = BTreeMap::new();
-        for (id, producer) in self.log.active_producers().await? {
-            if let Some(start) = producer.transaction_start
-                && start >= from
-                && let Some(span) = catalog.copies(start, history).into_iter().next()
-            {
-                match self.manifest(&span.segment).await {
-                    Ok(manifest) => {
-                        open.insert(
-                            id,
-                            is_committed(id, start, &manifest.aborted_among(start..start.plus(1))),
-                        );
-                    }
-                    Err(error) if error.is_loss() => {}
-                    Err(error) => return Err(error),
-                }
-            }
-        }
-        Ok(Transactions { open, closed_end: self.log.end_offset() })
-    }
-
     /// Appends `spans`, up to any damaged record.
     async fn append_all(
         &self,
@@ -214,24 +139,6 @@ impl RemoteLog {
                     return Err(error);
                 }
             }
-        }
-        Ok(())
-    }
-
-    /// Writes the markers that were never uploaded. The coordinator has completed their transactions, or was restored
-    /// and does not know them.
-    async fn end_transactions(
-        &self,
-        transactions: &Transactions,
-        epoch: LeaderEpoch,
-    ) -> Result<(), RemoteError> {
-        for (id, producer) in self.log.active_producers().await? {
-            let (Some(_), Some(&committed)) = (producer.transaction_start, transactions.open.get(&id)) else {
-                continue;
-            };
-            let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
-            let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
-            self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ mod pending;
 mod read;
 mod restart;
 mod search;
+mod transactions;
 mod upload;
 
 use std::sync::Arc;

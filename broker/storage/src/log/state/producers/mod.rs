@@ -62,7 +62,8 @@ impl Producer {
     }
 
     /// The offset of its last data record, if known.
-    pub(in crate::log) fn last_offset(&self) -> Option<Offset> {
+    #[must_use]
+    pub fn last_offset(&self) -> Option<Offset> {
         self.batches.last().map(|batch| batch.last_offset)
     }
 

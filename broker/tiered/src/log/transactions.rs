@@ -1,0 +1,144 @@
+//! Ends the transactions of a stale or restored log whose markers are neither in the log nor in the store.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use storage::{AbortedTransaction, History, Origin, now_ms};
+use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker};
+use wire::ids::{LeaderEpoch, Offset, ProducerId};
+
+use super::RemoteLog;
+use crate::RemoteError;
+use crate::catalog::{Catalog, Span};
+
+/// The log's transactions whose outcomes the store knows.
+pub(super) struct Transactions {
+    /// For each one whose marker has not been appended, whether it was committed.
+    open: BTreeMap<ProducerId, bool>,
+    /// The log's end when none was open, or before the first append.
+    pub(super) closed_end: Offset,
+}
+
+impl Transactions {
+    pub(super) fn add(&mut self, header: &BatchHeader, aborted: &[AbortedTransaction]) {
+        if header.attributes.is_control() {
+            self.open.remove(&header.producer_id);
+        } else if header.attributes.is_transactional() {
+            self.open
+                .insert(header.producer_id, is_committed(header.producer_id, header.base_offset, aborted));
+        }
+        if self.open.is_empty() {
+            self.closed_end = header.next_offset();
+        }
+    }
+}
+
+/// Only decided transactions are uploaded, so one that is not aborted is committed.
+fn is_committed(producer: ProducerId, offset: Offset, aborted: &[AbortedTransaction]) -> bool {
+    !aborted
+        .iter()
+        .any(|it| it.producer_id == producer && (it.first_offset..=it.last_offset).contains(&offset))
+}
+
+impl RemoteLog {
+    /// The log's open transactions that reach into the records that it shares with the store, which has `history`.
+    pub(super) async fn open_transactions(
+        &self,
+        catalog: &Catalog,
+        history: &History,
+        deleted_end: Offset,
+    ) -> Result<Transactions, RemoteError> {
+        let own = self.log.history();
+        let mut transactions = Transactions { open: BTreeMap::new(), closed_end: own.end };
+        let shared_end = own.end.min(history.end);
+        let shared_epoch = own.epoch_at(shared_end.plus(-1));
+        if !history.ends_with(shared_end, shared_epoch) {
+            return Ok(transactions);
+        }
+
+        let damage = self.log.damage();
+        for (id, producer) in self.log.active_producers().await? {
+            let Some((start, last)) = producer.transaction_start.zip(producer.last_offset()) else {
+                continue;
+            };
+            // A marker may have been lost before the last batch, which then belongs to another transaction.
+            let may_be_several = own.epoch_at(last) > shared_epoch
+                || damage.iter().any(|it| it.offsets.start < last && start < it.offsets.end);
+            let shared = start.max(deleted_end)..shared_end;
+            if may_be_several || shared.is_empty() {
+                continue;
+            }
+            let committed = match self
+                .stored_outcome(catalog, history, id, shared.start..shared.end.min(last.plus(1)))
+                .await
+            {
+                Ok(Some(committed)) => committed,
+                // The partition had deleted all its records, or compacted them away.
+                Ok(None) if last < shared_end => false,
+                Ok(None) => continue,
+                Err(error) if error.is_loss() => continue,
+                Err(error) => return Err(error),
+            };
+            transactions.open.insert(id, committed);
+        }
+        Ok(transactions)
+    }
+
+    /// Whether the first transactional record of `producer` that the store has among `offsets` is committed.
+    async fn stored_outcome(
+        &self,
+        catalog: &Catalog,
+        history: &History,
+        producer: ProducerId,
+        mut offsets: Range<Offset>,
+    ) -> Result<Option<bool>, RemoteError> {
+        while !offsets.is_empty() {
+            let span =
+                catalog.contiguous(offsets.start, history).next().ok_or(RemoteError::Gap(offsets.start))?;
+            let records = self.read_span(span, usize::MAX).await?;
+            for header in Batches::new(records.batches).map_while(Result::ok).map(|batch| batch.header) {
+                let has_records = header.record_count > 0 && !header.attributes.is_control();
+                if header.producer_id == producer && has_records && header.base_offset < offsets.end {
+                    return Ok(Some(is_committed(producer, header.base_offset, &records.aborted)));
+                }
+            }
+            offsets.start = records.next_offset;
+        }
+        Ok(None)
+    }
+
+    /// Aborts the open transactions, at offsets of the deleted records before `span`. Their markers may be among those,
+    /// and a producer's later commit must not apply to them.
+    pub(super) async fn abort_before(&self, span: &Span, epoch: LeaderEpoch) -> Result<(), RemoteError> {
+        let records = self.read_span(span.clone(), 1).await?;
+        let first = Batches::new(records.batches).find_map(Result::ok);
+        let gap_end = first.map_or(span.offsets.start, |batch| batch.header.base_offset);
+        for (id, producer) in self.log.active_producers().await? {
+            if producer.transaction_start.is_some() && self.log.end_offset() < gap_end {
+                let marker =
+                    Marker { committed: false, coordinator_epoch: producer.coordinator_epoch.max(0) };
+                let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
+                self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the markers that were never uploaded. The coordinator has completed their transactions, or was restored
+    /// and does not know them.
+    pub(super) async fn end_transactions(
+        &self,
+        transactions: &Transactions,
+        epoch: LeaderEpoch,
+    ) -> Result<(), RemoteError> {
+        for (id, producer) in self.log.active_producers().await? {
+            let (Some(_), Some(&committed)) = (producer.transaction_start, transactions.open.get(&id)) else {
+                continue;
+            };
+            let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
+            let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
+            self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
+        }
+        Ok(())
+    }
+}
