@@ -92,6 +92,7 @@ impl<'a> Reader<'a> {
 
     fn read(&mut self) -> anyhow::Result<()> {
         let (started, mut progress) = (Instant::now(), Instant::now());
+        let mut unprobed = Vec::new();
         while !self.pending.is_empty() && started.elapsed() < TIMEOUT {
             let polled = self
                 .consumer
@@ -101,14 +102,19 @@ impl<'a> Reader<'a> {
                 Some(Ok((index, record))) => self.compare(index, Some(&record)),
                 Some(Err(KafkaError::PartitionEOF(index))) => self.compare(index, None),
                 _ if progress.elapsed() >= ERROR_DURATION && !self.fixture.is_replicated() => {
-                    self.collect_errors()?
+                    // Probe one partition between polls: the consumer may only be slow to start.
+                    if unprobed.is_empty() {
+                        unprobed.extend(self.pending.keys());
+                    }
+                    self.collect_errors(unprobed.pop().as_slice())?;
+                    continue;
                 }
                 _ => continue,
             }
             progress = Instant::now();
         }
 
-        self.collect_errors()?;
+        self.collect_errors(&Vec::from_iter(self.pending.keys().copied()))?;
         for (index, left) in self.pending.clone() {
             self.finish(
                 index,
@@ -139,9 +145,10 @@ impl<'a> Reader<'a> {
     }
 
     /// Fetches directly from node 1 to learn the errors that the consumer is silently retrying.
-    fn collect_errors(&mut self) -> anyhow::Result<()> {
+    fn collect_errors(&mut self, partitions: &[i32]) -> anyhow::Result<()> {
         let (operator, positions) = (self.fixture.cluster.operator(), self.consumer.position()?);
-        for (index, left) in self.pending.clone() {
+        for &index in partitions {
+            let Some(&left) = self.pending.get(&index) else { continue };
             let position =
                 positions.find_partition(self.topic, index).and_then(|found| found.offset().to_raw());
             // Find the offset at which fetching fails by trying each one from the consumer's position to the next
