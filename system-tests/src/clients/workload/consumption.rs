@@ -100,11 +100,11 @@ impl Consumption {
         range.is_some_and(|(_, last)| offset <= *last)
     }
 
-    /// A partition whose owner has read records, and has no response to their commit yet.
+    /// A partition whose owner has read records, and has no acknowledgement of their commit yet.
     pub(crate) fn uncommitted(&self) -> Option<i32> {
         for (&partition, &read) in &self.positions {
-            if !self.commits.iter().rev().any(|commit| commit.partition == partition && commit.offset > read)
-            {
+            let covers = |it: &Commit| it.is_acknowledged && it.partition == partition && it.offset > read;
+            if !self.commits.iter().rev().any(covers) {
                 return Some(partition);
             }
         }
@@ -143,6 +143,7 @@ mod tests {
         let mut consumption = Consumption::default();
         consumption.add(&read(9));
         consumption.commits.push(commit(9));
+        consumption.commits.push(Commit { is_acknowledged: false, ..commit(10) });
         assert_eq!(consumption.uncommitted(), Some(1));
         consumption.commits.push(commit(10));
         assert_eq!(consumption.uncommitted(), None);
