@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use crate::cluster::{Cluster, until};
 use broker::api::broker::log_dirs::LogDirsReportRequest;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, TopicName};
+use kafka_protocol::messages::{DeleteRecordsRequest, FetchRequest, TopicName};
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
 
@@ -35,6 +36,53 @@ async fn a_stalled_leader_fails_over_and_rejoins() {
     cluster.produce_until_accepted("alone", "after", 100).await;
     assert_eq!(cluster.read_all("replicated").await, ["before", "during"]);
     assert_eq!(cluster.read_all("alone").await, ["before", "after"]);
+    cluster.stop().await;
+}
+
+/// Without a controller, the leader resumes in its epoch. The test stands in for a follower that fetched nothing
+/// meanwhile, and whose session therefore names no partition.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_resumes_learns_where_its_idle_follower_is() {
+    let timeout = |id| vec![("log.dir.stall.timeout.ms", if id == 2 { "2000" } else { "600000" }.to_owned())];
+    let mut cluster = Cluster::start_with(3, timeout).await;
+    cluster.stop_member(3).await;
+    let life = cluster.start_mortal_member(3).await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.produce_until_accepted("t", "deleted", 100).await;
+    cluster.delete_records("t").await;
+    cluster.stop_member(1).await;
+    life.shutdown_background();
+    cluster.bury(3);
+    assert_eq!(cluster.partition("t", 2).await.unwrap().isr_nodes, [2, 3]);
+
+    let (follower, admin) = (cluster.client(2).await, cluster.client(2).await);
+    let request = FetchRequest::default().with_replica_id(3.into());
+    let wanted = FetchPartition::default().with_fetch_offset(1).with_log_start_offset(1);
+    let wanted = FetchTopic::default().with_topic(TopicName("t".into())).with_partitions(vec![wanted]);
+    let first = request.clone().with_session_epoch(0).with_topics(vec![wanted]);
+    let request = request.with_session_id(follower.call_at(first, 11).await.unwrap().session_id);
+    let mut epoch = 0;
+    let mut fetch = async || {
+        epoch += 1;
+        let response = follower.call_at(request.clone().with_session_epoch(epoch), 11).await.unwrap();
+        assert_eq!(response.error_code, 0);
+        response.responses
+    };
+    assert_eq!(fetch().await, []);
+
+    cluster.member(2).disk.faults().add(Rule::new("hang", Effect::Hang)).unwrap();
+    until("the leader stops", async || cluster.log_start("t", 2).await.is_none()).await;
+    cluster.member(2).disk.faults().clear();
+    until("the leader resumes", async || cluster.log_start("t", 2).await.is_some()).await;
+
+    let trim = DeleteRecordsPartition::default().with_offset(1);
+    let trim = DeleteRecordsTopic::default().with_name(TopicName("t".into())).with_partitions(vec![trim]);
+    let trim = DeleteRecordsRequest::default().with_topics(vec![trim]).with_timeout_ms(100);
+    until("the leader knows the follower's log start offset", async || {
+        fetch().await;
+        admin.call(trim.clone()).await.unwrap().topics[0].partitions[0].error_code == 0
+    })
+    .await;
     cluster.stop().await;
 }
 

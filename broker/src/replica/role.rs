@@ -340,6 +340,11 @@ impl Leadership {
         self.followers.iter().any(|follower| follower.replica == replica)
     }
 
+    /// The offset of a follower's last fetch, if there was one since this broker began or resumed to lead.
+    pub(crate) fn end_of(&self, replica: BrokerId) -> Option<Offset> {
+        self.followers.iter().find(|follower| follower.replica == replica)?.end
+    }
+
     /// The lag of each of the partition's other replicas.
     pub(crate) fn lags(&self, now: Instant) -> impl Iterator<Item = FollowerLag> {
         self.followers.iter().map(move |follower| follower.lag(self.end, now))

@@ -16,6 +16,7 @@ use wire::ids::{BrokerEpoch, BrokerId, Offset};
 
 use super::read::{Fetch, Responses, diverging, known_epoch, refused};
 use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Key, forgotten, named, next_epoch};
+use crate::replica::role::Leadership;
 use crate::replica::{DirtyPartitions, Partition, ReplicaManager, Subscription, Throttle};
 
 /// The broker that sent a replica fetch.
@@ -63,7 +64,7 @@ struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     Behind,
-    /// The follower is caught up, but not in the ISR.
+    /// The follower is caught up, but is not in the ISR, or the leader has resumed and does not know its position.
     OutOfIsr,
     /// The follower is caught up, and is in the ISR or has been proposed for it. The session need not poll for the
     /// outcome of a proposal, because the partition is marked as changed when the controller accepts or rejects it.
@@ -361,7 +362,9 @@ impl Wanted {
         if Offset(self.requested.fetch_offset) < partition.log().end_offset() {
             return Progress::Behind;
         }
-        match partition.leading(|leader| leader.may_be_in_isr(follower.id)) {
+        let is_in_isr =
+            |leader: &Leadership| leader.may_be_in_isr(follower.id) && leader.end_of(follower.id).is_some();
+        match partition.leading(is_in_isr) {
             Some(true) => Progress::InIsr,
             _ => Progress::OutOfIsr,
         }
