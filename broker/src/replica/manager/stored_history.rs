@@ -165,9 +165,7 @@ impl ReplicaManager {
             }
         }
         // A log that has every remote record may still lack the markers of their transactions.
-        let producers = log.active_producers().await.unwrap_or_default();
-        let first_open = producers.iter().filter_map(|(_, producer)| producer.transaction_start).min();
-        let first_needed = first_open.map_or(end, |start| start.max(log.start_offset()));
+        let first_needed = log.first_open_transaction().map_or(end, |start| start.max(log.start_offset()));
         let is_stale = tier.reaches(partition.id().topic_id, name.partition, first_needed).await?;
         Ok(is_stale.then_some(end))
     }

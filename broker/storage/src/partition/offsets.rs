@@ -37,6 +37,12 @@ impl PartitionLog {
         self.at().reader.last_stable_offset()
     }
 
+    /// The first offset of the oldest transaction that has no marker.
+    #[must_use]
+    pub fn first_open_transaction(&self) -> Option<Offset> {
+        self.at().reader.first_open_transaction()
+    }
+
     /// How long the same open transaction has held back the last stable offset, as observed by this process.
     #[must_use]
     pub fn open_transaction_age(&self) -> Option<Duration> {
