@@ -17,3 +17,4 @@ mod remote_log;
 #[path = "../../storage/tests/replicas/replica.rs"]
 mod replica;
 mod restores;
+mod stale_transactions;

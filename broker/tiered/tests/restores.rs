@@ -15,7 +15,7 @@ use crate::replica::*;
 /// The end of the original's uploads. A segment has two records.
 const UPLOADED: i64 = 8;
 
-async fn lead(remote: &RemoteLog, policy: &Policy, epoch: i32) {
+pub(crate) async fn lead(remote: &RemoteLog, policy: &Policy, epoch: i32) {
     let situation = Situation { is_leader: true, leader_epoch: LeaderEpoch(epoch), ..Situation::default() };
     // A round fails if it finds that a copy has no data, and the next one uploads it again.
     let _ = remote.maintain(policy, &situation, &|_| async {}.boxed()).await;
@@ -185,21 +185,17 @@ async fn a_restored_log_keeps_its_records_and_gains_the_intact_later_ones() {
     }
 }
 
-/// A store in which `restored` finds the records of `original` from `trim` on.
-async fn trimmed_store(restored: &Replica, original: &Replica, trim: i64) -> tempfile::TempDir {
+/// A store with the records of `original` from `trim` on.
+async fn trimmed_store(original: &Replica, trim: i64) -> tempfile::TempDir {
     let (home, tier) = open_store();
     original.log.set_start_offset(Offset(trim)).await.unwrap();
     let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
     lead(&tier.log(original.log.clone()), &copying, 0).await;
-    // The copy has an id of its own.
-    let [from, to] = [original, restored].map(|it| wire::ids::uuid_to_string(it.log.topic_id().0));
-    let topics = find(home.path(), "topics").unwrap();
-    fs::rename(topics.join(from), topics.join(to)).unwrap();
     home
 }
 
 async fn catch_up_after_trim(restored: &Replica, original: &Replica, trim: i64) {
-    let home = trimmed_store(restored, original, trim).await;
+    let home = trimmed_store(original, trim).await;
     let remote = connect(&home).log(restored.log.clone());
     assert!(remote.catch_up(LeaderEpoch(1), u64::MAX).await.unwrap().is_none());
     restored.log.set_high_watermark(restored.log.end_offset());
@@ -248,7 +244,7 @@ async fn a_store_that_fails_at_any_point_leaves_no_transaction_open() {
         original.send(2, 0, &[5]);
         original.put(&[6, 7, 8, 9, 10, 11]);
         original.end(2, true);
-        let home = trimmed_store(&restored, &original, 1).await;
+        let home = trimmed_store(&original, 1).await;
 
         let away = tempfile::tempdir().unwrap();
         let remote = connect(&home).log(restored.log.clone());
@@ -324,4 +320,26 @@ async fn an_outcome_does_not_apply_to_the_records_of_a_later_leader() {
     restored.log.append_leader(next, LeaderEpoch(1), storage::Origin::Coordinator).await.unwrap();
     catch_up_after_trim(&restored, &original, 1).await;
     assert_eq!((restored.log.last_stable_offset(), restored.log.end_offset()), (Offset(3), Offset(5)));
+}
+
+#[tokio::test]
+async fn an_outcome_does_not_apply_to_the_records_after_a_lost_marker() {
+    let (machine, _entered) = Machine::enter();
+    let original = Replica::new(&machine, config(SMALL, false));
+    original.put(&[0, 1]);
+    original.send(2, 0, &[2]);
+    original.end(2, true);
+    original.send(2, 1, &[4]);
+    original.put(&[5]);
+    let mut restored = original.copy();
+    original.end(2, false);
+    restored.zero(&[3]);
+    restored.restart(|folder| {
+        let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+        let snapshots = files.filter(|path| path.extension().is_some_and(|it| it == "snapshot"));
+        snapshots.for_each(|path| fs::remove_file(path).unwrap());
+    });
+    assert_eq!(restored.log.first_open_transaction(), Some(Offset(2)));
+    catch_up_after_trim(&restored, &original, 1).await;
+    assert_eq!((restored.log.last_stable_offset(), restored.log.end_offset()), (Offset(2), Offset(6)));
 }

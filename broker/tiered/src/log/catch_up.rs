@@ -7,7 +7,7 @@ use storage::{History, ProducerSnapshot};
 use wire::batch::Batches;
 use wire::ids::{LeaderEpoch, Offset};
 
-use super::transactions::Transactions;
+use super::transactions::{Transactions, may_precede};
 use super::{RemoteLog, Restart};
 use crate::RemoteError;
 use crate::catalog::{Catalog, Span};
@@ -22,8 +22,8 @@ impl RemoteLog {
     ///
     /// If the store also has every local record, this changes nothing, and returns the state from which the log should
     /// continue. Otherwise it appends the later records to the log, and ends their transactions in the leader epoch
-    /// `epoch`. If they take more than `room_bytes`, it instead gives up the local records that the store has deleted
-    /// on purpose, provided that it still knows them to be of its own history.
+    /// `epoch`. If they take more than `room_bytes`, or leave too few offsets for markers, it instead gives up the local
+    /// records that the store has deleted on purpose, provided that it still knows them to be of its own history.
     ///
     /// # Errors
     /// When the store or an append fails, or the later records must be appended and do not fit. The log then has its
@@ -41,13 +41,8 @@ impl RemoteLog {
         let history = stored.history;
         let own_epoch = own.epoch_at(own.end.plus(-1));
         let agrees = own.epochs.is_empty() || history.ends_with(own.end, own_epoch);
-        // The store does not know the epochs of records that were deleted before its last upload.
-        let may_agree = history
-            .epochs
-            .first()
-            .is_some_and(|&(first_epoch, known_from)| own.end <= known_from && own_epoch <= first_epoch);
         // Any other remote log is a history that the partition has left.
-        if own.end < history.end && !agrees && !may_agree {
+        if own.end < history.end && !agrees && !may_precede(&own, &history) {
             let partition = self.log.topic_partition();
             tracing::warn!(%partition, end = %own.end, remote_end = %history.end, "the remote records are not known to follow this log, so their offsets are used again");
             return Ok(None);
@@ -65,20 +60,21 @@ impl RemoteLog {
         let has_copies = agrees && copies.last().map_or(kept_start, |span| span.offsets.end) >= own.end;
         if !has_copies || kept_start > own.local_start {
             let later_bytes: u64 = later.iter().map(Span::size_bytes).sum();
-            if later_bytes <= room_bytes {
-                if own.end < deleted_end
-                    && let Some(first) = later.first()
-                {
-                    self.abort_before(first, own_epoch).await?;
-                }
+            let obstacle = if later_bytes > room_bytes {
+                format!("the {later_bytes} bytes of later records do not fit on the disk")
+            } else if own.end < deleted_end
+                && let Some(first) = later.first()
+                && !self.abort_before(first, own_epoch).await?
+            {
+                "too few offsets are left before the later records to abort the open transactions".to_owned()
+            } else {
                 let mut open = self.open_transactions(&catalog, &history, deleted_end).await?;
                 self.append_all(later, stored.last_epoch, &mut open).await?;
                 return self.end_transactions(&open, epoch).await.map(|()| None);
-            }
+            };
             if !has_copies {
                 return Err(RemoteError::Unavailable(format!(
-                    "some local records have no remote copy, and the {later_bytes} bytes of later records do not fit \
-                     on the disk"
+                    "some local records have no remote copy, and {obstacle}"
                 )));
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use storage::{AbortedTransaction, History, Origin, now_ms};
+use storage::{AbortedTransaction, History, Origin, Producer, now_ms};
 use wire::batch::{BatchBuilder, BatchHeader, Batches, Marker};
 use wire::ids::{LeaderEpoch, Offset, ProducerId};
 
@@ -40,6 +40,13 @@ fn is_committed(producer: ProducerId, offset: Offset, aborted: &[AbortedTransact
         .any(|it| it.producer_id == producer && (it.first_offset..=it.last_offset).contains(&offset))
 }
 
+/// Whether the log `own` ends among records that were deleted before the store's last upload, so that the store does not
+/// know their epochs, and has no later epoch than the first that the store knows.
+pub(super) fn may_precede(own: &History, stored: &History) -> bool {
+    let Some(&(first_epoch, known_from)) = stored.epochs.first() else { return false };
+    own.end <= known_from && own.epoch_at(own.end.plus(-1)) <= first_epoch
+}
+
 impl RemoteLog {
     /// The log's open transactions that reach into the records that it shares with the store, which has `history`.
     pub(super) async fn open_transactions(
@@ -52,7 +59,7 @@ impl RemoteLog {
         let mut transactions = Transactions { open: BTreeMap::new(), closed_end: own.end };
         let shared_end = own.end.min(history.end);
         let shared_epoch = own.epoch_at(shared_end.plus(-1));
-        if !history.ends_with(shared_end, shared_epoch) {
+        if !history.ends_with(shared_end, shared_epoch) && !may_precede(&own, history) {
             return Ok(transactions);
         }
 
@@ -64,14 +71,11 @@ impl RemoteLog {
             // A marker may have been lost before the last batch, which then belongs to another transaction.
             let may_be_several = own.epoch_at(last) > shared_epoch
                 || damage.iter().any(|it| it.offsets.start < last && start < it.offsets.end);
-            let shared = start.max(deleted_end)..shared_end;
-            if may_be_several || shared.is_empty() {
+            if may_be_several || start >= shared_end {
                 continue;
             }
-            let committed = match self
-                .stored_outcome(catalog, history, id, shared.start..shared.end.min(last.plus(1)))
-                .await
-            {
+            let stored = start.max(deleted_end)..shared_end.min(last.plus(1));
+            let committed = match self.stored_outcome(catalog, history, id, stored).await {
                 Ok(Some(committed)) => committed,
                 // The partition had deleted all its records, or compacted them away.
                 Ok(None) if last < shared_end => false,
@@ -108,20 +112,23 @@ impl RemoteLog {
     }
 
     /// Aborts the open transactions, at offsets of the deleted records before `span`. Their markers may be among those,
-    /// and a producer's later commit must not apply to them.
-    pub(super) async fn abort_before(&self, span: &Span, epoch: LeaderEpoch) -> Result<(), RemoteError> {
+    /// and a producer's later commit must not apply to them. Returns false, and aborts none, if there are too few.
+    pub(super) async fn abort_before(&self, span: &Span, epoch: LeaderEpoch) -> Result<bool, RemoteError> {
         let records = self.read_span(span.clone(), 1).await?;
         let first = Batches::new(records.batches).find_map(Result::ok);
         let gap_end = first.map_or(span.offsets.start, |batch| batch.header.base_offset);
-        for (id, producer) in self.log.active_producers().await? {
-            if producer.transaction_start.is_some() && self.log.end_offset() < gap_end {
-                let marker =
-                    Marker { committed: false, coordinator_epoch: producer.coordinator_epoch.max(0) };
-                let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
-                self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
-            }
+        let end = self.log.end_offset();
+        if gap_end <= end {
+            return Ok(true);
         }
-        Ok(())
+        let open = self.open_producers().await?;
+        if end.plus(open.len() as i64) > gap_end {
+            return Ok(false);
+        }
+        for (id, producer) in open {
+            self.append_marker(id, &producer, false, epoch).await?;
+        }
+        Ok(true)
     }
 
     /// Writes the markers that were never uploaded. The coordinator has completed their transactions, or was restored
@@ -131,14 +138,31 @@ impl RemoteLog {
         transactions: &Transactions,
         epoch: LeaderEpoch,
     ) -> Result<(), RemoteError> {
-        for (id, producer) in self.log.active_producers().await? {
-            let (Some(_), Some(&committed)) = (producer.transaction_start, transactions.open.get(&id)) else {
-                continue;
-            };
-            let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
-            let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
-            self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
+        for (id, producer) in self.open_producers().await? {
+            if let Some(&committed) = transactions.open.get(&id) {
+                self.append_marker(id, &producer, committed, epoch).await?;
+            }
         }
+        Ok(())
+    }
+
+    /// The producers that have an open transaction.
+    async fn open_producers(&self) -> Result<Vec<(ProducerId, Producer)>, RemoteError> {
+        let mut producers = self.log.active_producers().await?;
+        producers.retain(|(_, producer)| producer.transaction_start.is_some());
+        Ok(producers)
+    }
+
+    async fn append_marker(
+        &self,
+        id: ProducerId,
+        producer: &Producer,
+        committed: bool,
+        epoch: LeaderEpoch,
+    ) -> Result<(), RemoteError> {
+        let marker = Marker { committed, coordinator_epoch: producer.coordinator_epoch.max(0) };
+        let batch = BatchBuilder::marker(id, producer.epoch, marker, now_ms());
+        self.log.append_leader(batch, epoch, Origin::Coordinator).await?;
         Ok(())
     }
 }
