@@ -4,6 +4,7 @@ use crate::cluster::{Cluster, until};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::{FetchRequest, MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use quotafs::fault::{Effect, Operation, Rule};
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
@@ -173,5 +174,28 @@ async fn an_idle_follower_learns_of_its_leaders_retention() {
 
     until("the follower starts after the record", async || cluster.log_start("t", 2).await == Some(1)).await;
     cluster.delete_records("t").await;
+    cluster.stop().await;
+}
+
+/// The leader commits alone, so its high watermark has moved on by the time of each fetch (KAFKA-4485).
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_follower_that_keeps_up_joins_the_isr_under_steady_writes() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.create_topic_on("t", &[1]).await;
+    cluster.produce_until_accepted("t", "first", 100).await;
+    let slow = Rule::new("slow", Effect::DelayMs(1000)).on([Operation::Write]).at("**/t-0/*.log");
+    cluster.member(2).disk.faults().add(slow).unwrap();
+
+    let write = async || loop {
+        cluster.produce("t", "steady", 100).await.unwrap();
+    };
+    let join = async {
+        cluster.reassign("t", &[1, 2]).await;
+        cluster.until_partition("the follower joins", "t", |it| it.isr_nodes.len() == 2).await;
+    };
+    tokio::select! {
+        () = join => {}
+        () = write() => {}
+    }
     cluster.stop().await;
 }

@@ -199,6 +199,15 @@ impl Partition {
         } else if !is_fetch || outcome.high_watermark.is_some() {
             self.subscribers.mark_dirty(WakePolicy::Later);
         }
+        if let Some(deadline) = outcome.wait_until {
+            let partition = Arc::downgrade(self);
+            tokio::spawn(async move {
+                tokio::time::sleep_until(deadline).await;
+                if let Some(partition) = partition.upgrade() {
+                    partition.step(Event::Waited { now: deadline });
+                }
+            });
+        }
         if let Some(change) = outcome.propose {
             // Ignore the result: sending fails only when the broker is stopping.
             let _ = self.proposals.send(Proposal { partition: Arc::clone(self), change });

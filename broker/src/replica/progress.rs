@@ -17,6 +17,8 @@ pub(super) struct Progress {
     pub(super) caught_up: Instant,
     /// The time of the follower's last fetch, and the leader's log end offset at that time.
     pub(super) last_fetch: Option<(Instant, Offset)>,
+    /// Until when the high watermark waits for the follower to join the ISR.
+    pub(super) awaited_until: Option<Instant>,
 }
 
 impl Progress {
@@ -31,6 +33,12 @@ impl Progress {
         }
         self.end = Some(from);
         self.last_fetch = Some((now, leader_end));
+    }
+
+    /// Whether a fetch from `from` has reached the leader's log end offset of the previous fetch, and comes within
+    /// `interval` of that.
+    pub(super) fn keeps_up(&self, from: Offset, now: Instant, interval: Duration) -> bool {
+        self.last_fetch.is_some_and(|(at, end)| from >= end && now.saturating_duration_since(at) <= interval)
     }
 
     pub(super) fn lag(&self, leader_end: Offset, now: Instant) -> FollowerLag {

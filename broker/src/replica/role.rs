@@ -12,6 +12,9 @@ use super::statistics::FollowerLag;
 
 /// The backoff after a rejected ISR change.
 const ISR_RETRY: Duration = Duration::from_millis(500);
+/// The longest time for which the high watermark waits for a follower that is about to join the ISR. Kafka waits for
+/// `replica.lag.time.max.ms`, which would stop producers for that long if the follower's disk fills meanwhile.
+const JOIN_WAIT: Duration = Duration::from_secs(5);
 /// The broker epoch that tells the controller to skip its epoch check for a replica in an `AlterPartition` request.
 /// It is sent for the leader itself and for followers that have not fetched from this leader yet.
 const UNKNOWN_EPOCH: BrokerEpoch = BrokerEpoch(-1);
@@ -46,6 +49,7 @@ pub(crate) struct Assignment {
 /// | `Deleted`                  | → `Idle`           | → `Idle`         | → `Idle`                                       |
 /// | `Appended`, `Fetched`      | –                  | –                | the high watermark moves, the ISR grows        |
 /// | `Ticked`                   | –                  | –                | the ISR shrinks                                |
+/// | `Waited`                   | –                  | –                | the high watermark moves without a follower    |
 /// | `IsrChanged`, `IsrRefused` | see below          | –                | the pending ISR change is applied or dropped   |
 ///
 /// A leader or follower ignores an assignment with an older leader epoch. A replica receives no assignments while its
@@ -140,6 +144,8 @@ pub(crate) enum Event {
         /// `replica.lag.time.max.ms`.
         lag_max: Duration,
     },
+    /// The time in [`Outcome::wait_until`] has come.
+    Waited { now: Instant },
     /// The controller has committed a proposed ISR.
     IsrChanged { isr: Vec<BrokerId>, partition_epoch: i32 },
     /// The controller has rejected the proposal made in `partition_epoch`.
@@ -155,6 +161,8 @@ pub(crate) struct Outcome {
     pub(crate) propose: Option<IsrChange>,
     /// The role or the leader changed, so delayed requests must check their partition again.
     pub(crate) role_changed: bool,
+    /// When to apply [`Event::Waited`].
+    pub(crate) wait_until: Option<Instant>,
 }
 
 impl Role {
@@ -381,6 +389,7 @@ impl Leadership {
     }
 
     fn transition(&mut self, event: Event) -> Outcome {
+        let mut wait_until = None;
         let propose = match event {
             Event::Appended { end, now } => {
                 // Mark the followers that had every record before this append as caught up now, so that their lag is
@@ -398,10 +407,26 @@ impl Leadership {
                     return Outcome::default();
                 }
                 if let Some(follower) = follower {
+                    // Under steady writes, the high watermark would have moved on by each of its fetches (KAFKA-4485).
+                    if !eligible || self.isr.may_hold(replica) {
+                        follower.awaited_until = None;
+                    } else if follower.awaited_until.is_none()
+                        && from < self.high_watermark
+                        && follower.keeps_up(from, now, JOIN_WAIT)
+                    {
+                        follower.awaited_until = Some(now + JOIN_WAIT);
+                        wait_until = follower.awaited_until;
+                    }
                     (follower.broker_epoch, follower.start) = (broker_epoch, start);
                     follower.fetched(from, self.end, now);
                 }
                 if eligible { self.expand(replica, from, now) } else { None }
+            }
+            Event::Waited { now } => {
+                for follower in &mut self.followers {
+                    follower.awaited_until.take_if(|until| *until <= now);
+                }
+                None
             }
             Event::Ticked { now, lag_max } => self.shrink(now, lag_max),
             Event::IsrChanged { .. } | Event::IsrRefused { .. } => {
@@ -410,7 +435,7 @@ impl Leadership {
             }
             Event::Assigned { .. } | Event::Impaired(_) | Event::Deleted => None,
         };
-        Outcome { high_watermark: self.advance(), propose, role_changed: false }
+        Outcome { high_watermark: self.advance(), propose, role_changed: false, wait_until }
     }
 
     fn reassign(&mut self, assignment: Assignment, now: Instant) -> Outcome {
@@ -432,6 +457,7 @@ impl Leadership {
                     end: None,
                     caught_up: now,
                     last_fetch: None,
+                    awaited_until: None,
                 });
             }
         }
@@ -461,15 +487,16 @@ impl Leadership {
         self.isr.propose(self.epoch, now, |replica| epoch_of(followers, replica), |isr| isr.retain(stays))
     }
 
-    /// Advances the high watermark to the lowest log end offset in the maximal ISR. It does not advance while
-    /// fewer than `min.insync.replicas` are in sync (KIP-966).
+    /// Advances the high watermark to the lowest log end offset in the maximal ISR and among the awaited followers. It
+    /// does not advance while fewer than `min.insync.replicas` are in sync (KIP-966).
     fn advance(&mut self) -> Option<Offset> {
         if !self.has_min_isr() {
             return None;
         }
         let held = |f: &Progress| f.end.unwrap_or(Offset(0));
-        let in_sync = self.followers.iter().filter(|f| self.isr.may_hold(f.replica));
-        let committed = in_sync.map(held).fold(self.end, Offset::min);
+        let counted =
+            self.followers.iter().filter(|f| self.isr.may_hold(f.replica) || f.awaited_until.is_some());
+        let committed = counted.map(held).fold(self.end, Offset::min);
         if committed <= self.high_watermark {
             return None;
         }

@@ -116,6 +116,23 @@ async fn a_proposal_refused_during_an_impairment_does_not_block_the_resumed_lead
     assert!(role.transition(fetched(1, 7, now + ISR_RETRY)).propose.is_some());
 }
 
+#[tokio::test]
+async fn the_high_watermark_waits_only_briefly_for_a_follower_that_stops_before_it_joins() {
+    let now = Instant::now();
+    let mut role = Role::default();
+    role.transition(assigned(0, 1, 1, &[0], now));
+    let append =
+        |role: &mut Role, end| role.transition(Event::Appended { end: Offset(end), now }).high_watermark;
+    append(&mut role, 2);
+    assert_eq!(role.transition(fetched(1, 0, now)).wait_until, None);
+    assert_eq!(role.transition(fetched(1, 1, now)).wait_until, None, "it does not keep up");
+    assert_eq!(append(&mut role, 3), Some(Offset(3)));
+    assert_eq!(role.transition(fetched(1, 2, now)).wait_until, Some(now + JOIN_WAIT));
+    assert_eq!(append(&mut role, 4), None);
+    assert_eq!(role.transition(Event::Waited { now }).high_watermark, None, "the end of an earlier wait");
+    assert_eq!(role.transition(Event::Waited { now: now + JOIN_WAIT }).high_watermark, Some(Offset(4)));
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Append(i64),
@@ -134,6 +151,25 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
+    /// Each fetch returns the whole log, and more records are appended before the next one.
+    #[test]
+    fn a_follower_that_keeps_up_is_proposed_for_the_isr(
+        rounds in prop::collection::vec((1..50i64, 0..5000u64), 3),
+    ) {
+        let mut now = Instant::now();
+        let mut role = Role::default();
+        role.transition(assigned(0, 1, 1, &[0], now));
+        let (mut end, mut held, mut is_proposed) = (0, 0, false);
+        for (count, elapsed_ms) in rounds {
+            end += count;
+            now += Duration::from_millis(elapsed_ms);
+            role.transition(Event::Appended { end: Offset(end), now });
+            is_proposed = role.transition(fetched(1, held, now)).propose.is_some();
+            held = end;
+        }
+        prop_assert!(is_proposed);
+    }
+
     /// Checks the leader against a model of the controller's ISR and of the records that each follower has
     /// fetched.
     #[test]
