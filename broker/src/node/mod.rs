@@ -347,6 +347,9 @@ impl RunningBroker {
 
         let follow = settings_watch::follow(Arc::clone(&broker));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(follow));
+        let leader = Arc::clone(&broker);
+        let evict = async move { leader.follower_sessions.evict_idle().await };
+        running.connections.spawn(running.stop.clone().run_until_cancelled_owned(evict));
         running.connections.spawn(running.stop.clone().run_until_cancelled_owned(pressure.run()));
         if let Some(tiering) = tiering {
             let run = tiering.run(Arc::clone(&running.replicas), running.lifecycle.metadata());

@@ -26,7 +26,7 @@ pub(crate) struct Follower {
     pub(crate) epoch: BrokerEpoch,
 }
 
-/// A session that is idle for this long is evicted when its follower opens another.
+/// A session that is idle for this long is evicted.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The fetch sessions of all followers, by session id. A follower has one for each connection.
@@ -121,6 +121,15 @@ impl FollowerSessions {
         }
     }
 
+    /// Keeps evicting the sessions of followers that have stopped or restarted. They hold their replicas, and so the
+    /// files of deleted ones.
+    pub(crate) async fn evict_idle(&self) {
+        loop {
+            tokio::time::sleep(IDLE_MAX / 4).await;
+            self.0.lock().retain(|_, session| session.used.lock().elapsed() <= IDLE_MAX);
+        }
+    }
+
     fn session(&self, follower: BrokerId, id: i32, epoch: i32) -> Result<Arc<Session>, ResponseError> {
         let begin = |id| {
             let used = Mutex::new(Instant::now());
@@ -130,10 +139,7 @@ impl FollowerSessions {
         let mut sessions = self.0.lock();
         match epoch {
             FINAL_EPOCH | INITIAL_EPOCH => {
-                // A restarted follower does not close its previous session, so evict its idle ones.
-                sessions.retain(|_, session| {
-                    session.id != id && (session.follower != follower || !session.is_idle())
-                });
+                sessions.remove(&id);
                 if epoch == FINAL_EPOCH {
                     return Ok(begin(0));
                 }
@@ -148,12 +154,6 @@ impl FollowerSessions {
                 Ok(Arc::clone(session))
             }
         }
-    }
-}
-
-impl Session {
-    fn is_idle(&self) -> bool {
-        self.used.lock().elapsed() > IDLE_MAX
     }
 }
 
@@ -368,5 +368,29 @@ impl Wanted {
             Some(true) => Progress::InIsr,
             _ => Progress::OutOfIsr,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_session_of_a_follower_that_has_stopped_is_evicted() {
+        let sessions = FollowerSessions::default();
+        let [stopped, running] =
+            [1, 2].map(|id| sessions.session(BrokerId(id), 0, INITIAL_EPOCH).unwrap().id);
+        let fetch = async {
+            for _ in 0..9 {
+                tokio::time::sleep(IDLE_MAX / 4).await;
+                assert!(sessions.session(BrokerId(2), running, 1).is_ok());
+            }
+        };
+        tokio::select! {
+            () = fetch => {}
+            () = sessions.evict_idle() => {}
+        }
+        let error = sessions.session(BrokerId(1), stopped, 1).unwrap_err();
+        assert_eq!(error, ResponseError::FetchSessionIdNotFound);
     }
 }
