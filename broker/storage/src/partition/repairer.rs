@@ -68,12 +68,24 @@ pub struct Prepared {
     dropped: Vec<Range<Offset>>,
     /// The sources that have supplied records.
     suppliers: BTreeSet<usize>,
-    /// For each source checked so far, whether it has the same record as this log right after the damaged range.
-    confirmed: BTreeMap<usize, bool>,
+    /// The first damaged offset.
+    start: Offset,
+    /// How each source checked so far compares with this log.
+    agreements: BTreeMap<usize, Agreement>,
     /// The largest high watermark among the sources that supplied records.
     committed: Offset,
     /// Why only part of the damaged range could be repaired, if so.
     shortfall: Option<RepairError>,
+}
+
+/// What the records next to a damaged range say about a source's history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Agreement {
+    /// It has the same record right after the range, so the logs have not diverged before that.
+    Confirmed,
+    Unknown,
+    /// It has another leader's record right before the range, so its later records do not continue this log.
+    Diverged,
 }
 
 impl Prepared {
@@ -138,10 +150,11 @@ impl<'a, S: Sources> Repairer<'a, S> {
         }
 
         let mut prepared = Prepared {
+            start: repair.wanted().start,
             repair,
             dropped: Vec::new(),
             suppliers: BTreeSet::new(),
-            confirmed: BTreeMap::new(),
+            agreements: BTreeMap::new(),
             committed: Offset(0),
             shortfall: None,
         };
@@ -238,11 +251,10 @@ impl<'a, S: Sources> Repairer<'a, S> {
         batches: Bytes,
         committed: Offset,
     ) -> Result<bool, PartitionError> {
-        if batches.is_empty() {
+        if batches.is_empty() || self.compare(prepared, source).await? == Agreement::Diverged {
             return Ok(false);
         }
         let from = prepared.repair.wanted().start;
-        self.confirm(prepared, source).await?;
         prepared.repair.add(batches, committed).await?;
         let has_grown = prepared.repair.wanted().start > from;
         if has_grown {
@@ -252,20 +264,39 @@ impl<'a, S: Sources> Repairer<'a, S> {
         Ok(has_grown)
     }
 
-    /// Checks whether the source has the same leader epoch as this log at the first offset after the damaged range,
-    /// and stores the result in the repair. A match proves that the two logs have not diverged before that offset.
-    async fn confirm(&mut self, prepared: &mut Prepared, source: usize) -> Result<(), PartitionError> {
-        if !prepared.confirmed.contains_key(&source) {
-            let mut is_confirmed = false;
-            if let Some((offset, epoch)) = prepared.repair.patch()?.anchor()
-                && let Some((batches, _)) = self.sources.fetch(source, offset, 1).await
-            {
-                is_confirmed = BatchHeader::parse(&batches).is_ok_and(|header| header.leader_epoch == epoch);
+    /// Compares the source's leader epochs with this log's next to the damaged range, and tells the patch the result.
+    async fn compare(&mut self, prepared: &mut Prepared, source: usize) -> Result<Agreement, PartitionError> {
+        let agreement = if let Some(known) = prepared.agreements.get(&source) {
+            *known
+        } else if let Some((offset, epoch)) = prepared.repair.patch()?.anchor()
+            && let Some((batches, _)) = self.sources.fetch(source, offset, 1).await
+            && BatchHeader::parse(&batches).is_ok_and(|header| header.leader_epoch == epoch)
+        {
+            Agreement::Confirmed
+        } else if self.differs_at(source, prepared.start.plus(-1)).await {
+            Agreement::Diverged
+        } else {
+            Agreement::Unknown
+        };
+        prepared.agreements.insert(source, agreement);
+        prepared.repair.patch_mut()?.confirm_source(agreement == Agreement::Confirmed);
+        Ok(agreement)
+    }
+
+    /// Whether the source and this log have batches of different leaders at `offset`. The high watermark cannot rule
+    /// that out: it is kept outside the log's directory, which an older copy may have replaced.
+    async fn differs_at(&mut self, source: usize, offset: Offset) -> bool {
+        // The epoch of an empty batch may be a guess.
+        let writer = |batches: Bytes| match BatchHeader::parse(&batches) {
+            Ok(header) if header.record_count > 0 && header.base_offset <= offset => {
+                Some(header.leader_epoch)
             }
-            prepared.confirmed.insert(source, is_confirmed);
-        }
-        prepared.repair.patch_mut()?.confirm_source(prepared.confirmed.get(&source) == Some(&true));
-        Ok(())
+            _ => None,
+        };
+        let own = self.log.read(offset, 1, self.log.end_offset(), true).await;
+        let Some(own) = own.ok().and_then(|records| writer(records.into_bytes())) else { return false };
+        let other = self.sources.fetch(source, offset, 1).await;
+        other.and_then(|(batches, _)| writer(batches)).is_some_and(|other| other != own)
     }
 
     /// The first offset in the damaged range that some source can supply, or the end of the range if there is
@@ -273,7 +304,9 @@ impl<'a, S: Sources> Repairer<'a, S> {
     async fn next_available(&mut self, prepared: &mut Prepared) -> Result<Offset, PartitionError> {
         let Range { start, end: mut available } = prepared.repair.wanted();
         for source in self.sources.indexes() {
-            self.confirm(prepared, source).await?;
+            if self.compare(prepared, source).await? == Agreement::Diverged {
+                continue;
+            }
             let usable_from = |batches, committed| prepared.repair.usable_from(batches, committed);
             available = self.sources.next_readable(source, start..available, usable_from).await;
         }

@@ -158,3 +158,21 @@ fn a_repair_that_replaces_an_uncommitted_record_learns_its_successors_producer()
     replica.follow(&source);
     assert_eq!(replica.visible(2), NONE);
 }
+
+/// The checkpoint files describe a later log than this copy, so they call all its records committed.
+#[test]
+fn a_lost_tail_is_not_joined_to_records_that_have_diverged() {
+    for diverged in 0..3 {
+        let (machine, _entered) = Machine::enter();
+        let mut source = Replica::new(&machine, config(LARGE, false));
+        source.put(&[0, 1]);
+        let old_copy = source.copy();
+        old_copy.put(&[9; 2][..diverged]);
+        source.epoch = LeaderEpoch(1);
+        source.put(&[2, 3, 4]);
+        ready(old_copy.log.lose_until(Offset(5))).unwrap();
+        let repaired = old_copy.repair(&[&source], Unsupplied::Keep);
+        assert_eq!(repaired.is_ok(), diverged == 0, "{diverged}");
+        assert_eq!(old_copy.damaged(), Vec::from_iter((2 + diverged as i64..5).filter(|_| diverged > 0)));
+    }
+}
