@@ -8,6 +8,7 @@ use rustix::io::Errno;
 
 use crate::cluster::{Cluster, fetch, until};
 use crate::disk_pressure::support::start_with_two_disks;
+use crate::requests::support::{batch, request};
 use crate::stray_logs::copy_log;
 
 async fn restart_with(cluster: &mut Cluster, directories: &[PathBuf]) {
@@ -84,20 +85,63 @@ async fn the_copy_of_an_interrupted_move_does_not_take_its_place() {
     cluster.stop().await;
 }
 
-/// Stops the replicas, deletes the log of broker 2, and waits until it has adopted a stray that lacks the second record.
-async fn with_an_old_stray_in_place_of_the_log(replicas: &[i32]) -> Cluster {
-    let mut cluster = Cluster::start(3).await;
+/// Writes two records, and gives broker 2 a stray that lacks the second.
+async fn write_with_an_old_stray(cluster: &mut Cluster, replicas: &[i32]) {
     let disk = cluster.member(2).disk.path().to_owned();
     cluster.create_topic_on("t", replicas).await;
     cluster.produce_until_accepted("t", "old", 100).await;
     copy_log(&disk.join("t-0"), &disk.join("t-0.0123456789abcdef0123456789abcdef-stray"));
     cluster.produce_until_accepted("t", "not copied", 100).await;
-    cluster.stop_member(3).await;
+}
+
+/// Restarts broker 2 without its log, and waits until it has adopted the stray.
+async fn lose_the_log(cluster: &mut Cluster) {
+    let log = cluster.member(2).disk.path().join("t-0");
     cluster.stop_member(2).await;
-    std::fs::remove_dir_all(disk.join("t-0")).unwrap();
+    std::fs::remove_dir_all(&log).unwrap();
     cluster.start_member(2).await;
-    until("the stray is adopted", async || disk.join("t-0").exists()).await;
+    until("the stray is adopted", async || log.exists()).await;
+}
+
+async fn with_an_old_stray_in_place_of_the_log(replicas: &[i32]) -> Cluster {
+    let mut cluster = Cluster::start(3).await;
+    write_with_an_old_stray(&mut cluster, replicas).await;
+    cluster.stop_member(3).await;
+    lose_the_log(&mut cluster).await;
     cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_stray_brings_no_deleted_record_back() {
+    let mut cluster = Cluster::start(2).await;
+    write_with_an_old_stray(&mut cluster, &[2]).await;
+    cluster.delete_records("t").await;
+    lose_the_log(&mut cluster).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "new", 100).await.unwrap(), 2);
+    let read = fetch(&cluster.client(2).await, "t", 2).await;
+    assert_eq!((read.error_code, read.log_start_offset), (0, 2));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_stray_does_not_win_recovery_with_offsets_that_it_lacks() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.stop_member(3).await;
+    let life = cluster.start_mortal_member(3).await;
+    write_with_an_old_stray(&mut cluster, &[2, 3]).await;
+    cluster.configure((2, "t"), "min.insync.replicas", "2").await;
+    life.shutdown_background();
+    cluster.bury(3);
+    let uncommitted = request(None, "t", [batch().build()]).with_acks(1);
+    let response = cluster.client(2).await.call_at(uncommitted, 11).await.unwrap();
+    assert_eq!(response.responses[0].partition_responses[0].base_offset, 2);
+    cluster.until_partition("the follower is fenced", "t", |it| it.isr_nodes == [2]).await;
+    lose_the_log(&mut cluster).await;
+
+    cluster.start_member(3).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "not copied", "new"]);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

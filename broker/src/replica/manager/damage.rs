@@ -105,8 +105,8 @@ impl ReplicaManager {
     }
 
     /// Handles a replica whose partition directory was missing at start-up. If the replica could be elected, the
-    /// offsets that the checkpoint files list for it are marked as damaged in its new, empty `log`. Otherwise it
-    /// could become leader and reuse offsets from 0.
+    /// offsets that the checkpoint files list for it are marked as damaged, as far as its new or adopted `log`
+    /// lacks them. Otherwise it could become leader and reuse them.
     pub(super) async fn note_lost_directory(&self, log: &PartitionLog, wanted: &PartitionImage) {
         let may_lead = wanted.leader.is_none() || electable(wanted).any(|it| it == self.config.node_id);
         let is_starting = !*self.ready.borrow();

@@ -26,22 +26,25 @@ const REPEAT: Duration = Duration::from_secs(1);
 /// Builds the start-up report to the controller: the replicas that it could elect but whose logs are missing. That
 /// includes those that are about to adopt a stray, which may be an old or partial copy.
 fn missing(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
-    let is_counted_on = |partition: &PartitionImage| {
-        [&partition.isr, &partition.eligible, &partition.last_eligible].iter().any(|set| set.contains(&me))
-    };
-    let counted_on = image.partitions_of(me).filter(|(.., partition)| is_counted_on(partition));
-    collect(counted_on, me, |id, assigned| {
-        logs.state(id, assigned).filter(|state| *state == LogState::Missing)
+    let own = image.partitions_of(me).filter(|(.., partition)| counted_on(partition).any(|it| it == me));
+    collect(own, me, |id, partition, assigned| {
+        logs.state(id, partition, assigned).filter(|state| *state == LogState::Missing)
     })
+}
+
+/// The replicas that have, or last had, every committed record.
+fn counted_on(partition: &PartitionImage) -> impl Iterator<Item = BrokerId> {
+    partition.isr.iter().chain(&partition.eligible).chain(&partition.last_eligible).copied()
 }
 
 /// Builds the report to the controller of this broker's log ends for replicated partitions that have no leader.
 fn leaderless(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
-    let state = |id: &TopicIdPartition, assigned| match logs.state(id, assigned)? {
-        LogState::Missing => logs.resolve_missing(id, assigned),
-        state => Some(state),
-    };
-    collect(needing_reports(image, me), me, state)
+    collect(needing_reports(image, me), me, |id, partition, assigned| {
+        match logs.state(id, partition, assigned)? {
+            LogState::Missing => logs.resolve_missing(id, assigned),
+            state => Some(state),
+        }
+    })
 }
 
 type Listed<'a> = (&'a TopicImage, i32, &'a PartitionImage);
@@ -54,12 +57,12 @@ fn needing_reports(image: &MetadataImage, me: BrokerId) -> impl Iterator<Item = 
 fn collect<'a>(
     partitions: impl Iterator<Item = Listed<'a>>,
     me: BrokerId,
-    state: impl Fn(&TopicIdPartition, DirectoryId) -> Option<LogState>,
+    state: impl Fn(&TopicIdPartition, &PartitionImage, DirectoryId) -> Option<LogState>,
 ) -> Vec<LogReport> {
     let report = |(topic, index, partition): Listed<'_>| {
         let topic_partition = TopicPartition { topic: topic.name.clone(), partition: index };
         let id = TopicIdPartition { topic_id: topic.id, topic_partition };
-        let state = state(&id, partition.directory_of(me)?)?;
+        let state = state(&id, partition, partition.directory_of(me)?)?;
         Some(LogReport { topic: topic.id, partition: index, leader_epoch: partition.leader_epoch, state })
     };
     partitions.filter_map(report).collect()
@@ -104,7 +107,12 @@ impl<'a> StoredLogs<'a> {
     }
 
     /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
-    fn state(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState> {
+    fn state(
+        &self,
+        id: &TopicIdPartition,
+        partition: &PartitionImage,
+        assigned: DirectoryId,
+    ) -> Option<LogState> {
         let name = &id.topic_partition;
         let replica = self.manager.get(name.topic.as_str(), name.partition);
         if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
@@ -114,10 +122,26 @@ impl<'a> StoredLogs<'a> {
         // first, so that a log that is being opened concurrently is not reported as missing.
         let exists = self.manager.logs.contains(name);
         Some(match self.manager.logs.get(name) {
-            Some(log) if self.is_replica(&log) => LogState::Open(log_end(&log)),
+            Some(log) if self.is_replica(&log) => LogState::Open(self.reported_end(&log, partition)),
             None if exists || self.may_be_offline(assigned) => LogState::Unreadable,
             _ => LogState::Missing,
         })
+    }
+
+    /// The end with which a log takes part in unclean recovery. Offsets that it has lost at its end count, so that they
+    /// are not used again, unless only other replicas can say which were committed.
+    fn reported_end(&self, log: &PartitionLog, partition: &PartitionImage) -> LogEnd {
+        let me = self.manager.node_id();
+        if counted_on(partition).next().is_none() || counted_on(partition).any(|it| it == me) {
+            return log_end(log);
+        }
+        let mut end = log.end_offset();
+        for damage in log.damage().iter().rev() {
+            if damage.offsets.end == end {
+                end = damage.offsets.start;
+            }
+        }
+        end_at(log, end)
     }
 
     /// The leader epochs of a log that is reported as open.
@@ -156,7 +180,10 @@ impl<'a> StoredLogs<'a> {
 }
 
 pub(super) fn log_end(log: &PartitionLog) -> LogEnd {
-    let offset = log.end_offset();
+    end_at(log, log.end_offset())
+}
+
+fn end_at(log: &PartitionLog, offset: Offset) -> LogEnd {
     if offset == Offset(0) {
         return LogEnd::EMPTY;
     }

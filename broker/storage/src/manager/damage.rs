@@ -15,8 +15,8 @@ impl LogManager {
         unopened.iter().filter_map(|log| Some((log.partition.clone(), log.failure.get()?.clone()))).collect()
     }
 
-    /// If the partition had checkpointed offsets but no directory at start-up, marks those offsets as damaged in
-    /// the new, empty `log`. Call this only for a replica that is known to have existed before.
+    /// If the partition had checkpointed offsets but no directory at start-up, marks those offsets as damaged that
+    /// `log` lacks, which is new or an adopted stray. Call this only for a replica that is known to have existed before.
     ///
     /// # Errors
     /// When the damaged range cannot be persisted.
@@ -25,15 +25,6 @@ impl LogManager {
         match lost {
             Some(offsets) => log.declare_lost(offsets.start..offsets.recovery_point).await,
             None => Ok(()),
-        }
-    }
-
-    /// Does the same for the offsets after the end of a stray that has taken the place of a missing directory.
-    pub(super) async fn restore_lost_end(&self, partition: &TopicPartition) {
-        let Some(log) = self.get(partition) else { return };
-        let Some(offsets) = self.logs.vanished.lock().remove(partition) else { return };
-        if let Err(error) = log.lose_until(offsets.recovery_point).await {
-            tracing::error!(%partition, %error, "cannot record the loss of a partition's directory");
         }
     }
 }

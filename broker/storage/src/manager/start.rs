@@ -139,6 +139,11 @@ impl LogManager {
             maintenance_workers.push(maintenance);
         }
 
+        // A directory's checkpoint may still list a log that has moved to another.
+        logs.vanished
+            .lock()
+            .retain(|name, _| logs.current.get(name).is_none() && logs.unopened_log(name).is_none());
+
         for double in duplicates {
             let index = directories.iter().position(|directory| double.is_in(directory));
             let maintenance = index.and_then(|index| maintenance_workers.get(index));

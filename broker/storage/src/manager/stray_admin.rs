@@ -168,7 +168,7 @@ impl LogManager {
         config: LogConfig,
     ) -> Result<(), StrayError> {
         let logs = Arc::clone(&self.logs);
-        let (name, partition) = (partition, partition.clone());
+        let partition = partition.clone();
         let adopt = move |stray: &Stray| {
             let directory = &stray.directory;
             let path = directory.path.join(partition.to_string());
@@ -193,12 +193,7 @@ impl LogManager {
             io::unless_full(directory.renew_checkpoints(|| checkpoints::offsets(directory, &logs)))?;
             checkpoint::remove(&path).map(Ok)
         };
-        self.with_stray(stray, adopt).await??;
-        // The offsets of a missing directory say nothing about another partition's log.
-        if stray.partition == *name {
-            self.restore_lost_end(name).await;
-        }
-        Ok(())
+        self.with_stray(stray, adopt).await?
     }
 
     /// Recovers a stray as at start-up, and runs `work` on its log.

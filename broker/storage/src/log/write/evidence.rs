@@ -37,14 +37,14 @@ impl Log {
         Ok(())
     }
 
-    /// Marks `offsets` as damaged in this new, empty log, because they belonged to an earlier log of the partition
-    /// whose files were lost.
+    /// Makes this log, which is new or an old copy, cover the `offsets` of a log of the partition whose files were
+    /// lost. Those that it lacks are marked as damaged. Its records before them had been deleted.
     pub(crate) fn declare_lost(&mut self, offsets: Range<Offset>, now_ms: i64) -> Result<(), FileError> {
-        if self.shared.read().end_offset > Offset(0) {
-            return Ok(());
+        if self.shared.read().end_offset <= offsets.start {
+            self.truncate_fully_and_start_at(offsets.start, now_ms)?;
         }
-        self.truncate_fully_and_start_at(offsets.start, now_ms)?;
-        self.lose_until(offsets.end, now_ms)
+        self.lose_until(offsets.end, now_ms)?;
+        self.save_start_offset(offsets.start).map(drop)
     }
 
     /// Marks the offsets from the log end offset to `end` as damaged, because a lost directory had them.
