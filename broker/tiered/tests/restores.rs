@@ -190,7 +190,7 @@ async fn trimmed_store(original: &Replica, trim: i64) -> tempfile::TempDir {
     let (home, tier) = open_store();
     original.log.set_start_offset(Offset(trim)).await.unwrap();
     let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
-    lead(&tier.log(original.log.clone()), &copying, 0).await;
+    lead(&tier.log(original.log.clone()), &copying, original.epoch.0).await;
     home
 }
 
@@ -342,4 +342,25 @@ async fn an_outcome_does_not_apply_to_the_records_after_a_lost_marker() {
     assert_eq!(restored.log.first_open_transaction(), Some(Offset(2)));
     catch_up_after_trim(&restored, &original, 1).await;
     assert_eq!((restored.log.last_stable_offset(), restored.log.end_offset()), (Offset(2), Offset(6)));
+}
+
+#[tokio::test]
+async fn markers_wait_until_the_leader_epoch_has_passed_that_of_the_appended_records() {
+    let (machine, _entered) = Machine::enter();
+    let mut original = Replica::new(&machine, config(SMALL, false));
+    original.put(&[0, 1]);
+    let restored = original.copy();
+    original.epoch = LeaderEpoch(7);
+    original.put(&[2]);
+    original.send(2, 0, &[3]);
+    original.end(2, true);
+    let home = trimmed_store(&original, 1).await;
+    for (epoch, end, latest_epoch) in [(3, 4, 7), (8, 5, 8)] {
+        let remote = connect(&home).log(restored.log.clone());
+        assert!(remote.catch_up(LeaderEpoch(epoch), u64::MAX).await.unwrap().is_none());
+        assert_eq!(restored.log.end_offset(), Offset(end));
+        assert_eq!(restored.log.latest_epoch(), Some(LeaderEpoch(latest_epoch)));
+    }
+    restored.log.set_high_watermark(Offset(5));
+    assert_eq!(restored.visible(i64::MAX), [0, 1, 2, 3]);
 }

@@ -132,12 +132,15 @@ impl RemoteLog {
     }
 
     /// Writes the markers that were never uploaded. The coordinator has completed their transactions, or was restored
-    /// and does not know them.
+    /// and does not know them. While `epoch` is behind the log's, as after a restore, that is left to a later call.
     pub(super) async fn end_transactions(
         &self,
         transactions: &Transactions,
         epoch: LeaderEpoch,
     ) -> Result<(), RemoteError> {
+        if self.log.latest_epoch() > Some(epoch) {
+            return Ok(());
+        }
         for (id, producer) in self.open_producers().await? {
             if let Some(&committed) = transactions.open.get(&id) {
                 self.append_marker(id, &producer, committed, epoch).await?;
