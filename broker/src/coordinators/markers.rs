@@ -17,10 +17,11 @@ use wire::messages::{
 };
 
 use super::peers::{Peers, until};
-use super::shard::Shard;
+use super::shards::Led;
 use crate::join::join_all;
 use crate::lifecycle::Metadata;
 use crate::network::Backoff;
+use crate::replica::ReplicaManager;
 
 /// The maximum backoff before markers are sent again.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -32,36 +33,50 @@ const SLOW_ATTEMPT: Duration = Duration::from_secs(1);
 /// Writes the markers of the transactions that a coordinator is committing or aborting. Runs while this broker leads
 /// the coordinator's partition.
 pub(super) async fn end_transactions(
-    shard: Arc<Shard<Transactions>>,
-    epoch: LeaderEpoch,
+    Led { shard, replica, epoch }: Led<Transactions>,
+    replicas: Arc<ReplicaManager>,
     peers: Arc<Peers>,
     metadata: watch::Receiver<Metadata>,
 ) {
+    // After a restore, a log can have markers of an epoch that the metadata has not reached. The controller ignores
+    // the report of a coordinator that was merely replaced.
+    let on_fenced = || {
+        replicas.report_epoch(replica.id(), LeaderEpoch(epoch.0.saturating_add(1)));
+    };
     let mut endings = FuturesUnordered::new();
     loop {
         for ending in shard.with(|transactions, _| transactions.take_endings()) {
             let peers = &peers;
             let metadata = &metadata;
             endings.push(async move {
-                write_markers(&ending, epoch, peers, metadata).await;
-                ending
+                let is_superseded = write_markers(&ending, epoch, peers, metadata, on_fenced).await;
+                (ending, is_superseded)
             });
         }
         tokio::select! {
             () = shard.background_work.notified() => {}
-            Some(ending) = endings.next() => shard.step(|transactions, now| transactions.marked(&ending, now)),
+            Some((ending, is_superseded)) = endings.next() => shard.step(|transactions, now| {
+                if is_superseded {
+                    transactions.superseded(&ending, now);
+                } else {
+                    transactions.marked(&ending, now);
+                }
+            }),
         }
     }
 }
 
-/// Sends WriteTxnMarkers for a transaction, and retries until every partition has its marker or has been deleted.
+/// Sends WriteTxnMarkers for a transaction, and retries until every partition has its marker, has been deleted, or has a
+/// later epoch of the producer. Returns whether one has that. Calls `on_fenced` if one has a later coordinator epoch.
 async fn write_markers(
     ending: &Ending,
     epoch: LeaderEpoch,
     peers: &Peers,
     metadata: &watch::Receiver<Metadata>,
-) {
+    on_fenced: impl Fn(),
+) -> bool {
     let mut missing = ending.partitions.clone();
+    let mut is_superseded = false;
     let mut backoff = Backoff::up_to(BACKOFF_MAX);
     let mut slow_leaders = BTreeSet::new();
     loop {
@@ -83,10 +98,10 @@ async fn write_markers(
                     partition_in(metadata, it).is_none_or(|partition| partition.leader != Some(leader))
                 })
             };
-            let done = tokio::select! {
+            let results = tokio::select! {
                 biased;
                 response = call => match response {
-                    Ok(response) => marked(&response),
+                    Ok(response) => results(&response),
                     Err(error) => {
                         tracing::debug!(%leader, %error, "cannot send transaction markers to a broker");
                         Vec::new()
@@ -94,21 +109,28 @@ async fn write_markers(
                 },
                 () = until(metadata, has_moved) => Vec::new(),
             };
-            (leader, done, began.elapsed())
+            (leader, results, began.elapsed())
         });
         let attempts = join_all(requests).await;
 
         slow_leaders.clear();
-        for (leader, done, elapsed) in attempts {
-            for partition in done {
-                missing.remove(&partition);
+        for (leader, results, elapsed) in attempts {
+            for (partition, error) in results {
+                match error {
+                    None | Some(ResponseError::InvalidProducerEpoch) => {
+                        is_superseded |= error.is_some();
+                        missing.remove(&partition);
+                    }
+                    Some(ResponseError::TransactionCoordinatorFenced) => on_fenced(),
+                    Some(_) => {}
+                }
             }
             if elapsed >= SLOW_ATTEMPT {
                 slow_leaders.insert(leader);
             }
         }
         if missing.is_empty() {
-            return;
+            return is_superseded;
         }
         backoff.wait().await;
     }
@@ -153,19 +175,16 @@ fn marker(ending: &Ending, epoch: LeaderEpoch, partitions: &[TopicPartition]) ->
     }
 }
 
-/// The partitions whose marker need not be sent again.
-fn marked(response: &WriteTxnMarkersResponse) -> Vec<TopicPartition> {
-    let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-    let partitions =
-        topics.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
-    let done = partitions.filter(|(_, partition)| match partition.error_code.err() {
-        None => true,
-        // Do not retry: a newer producer epoch or coordinator has already ended the transaction.
-        Some(ResponseError::InvalidProducerEpoch | ResponseError::TransactionCoordinatorFenced) => true,
-        Some(_) => false,
-    });
-    done.map(|(topic, partition)| TopicPartition::new(topic.name.as_str(), partition.partition_index))
-        .collect()
+/// Each partition of the response, with its error.
+fn results(response: &WriteTxnMarkersResponse) -> Vec<(TopicPartition, Option<ResponseError>)> {
+    let mut results = Vec::new();
+    for topic in response.markers.iter().flat_map(|marker| &marker.topics) {
+        for partition in &topic.partitions {
+            let name = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+            results.push((name, partition.error_code.err()));
+        }
+    }
+    results
 }
 
 #[cfg(test)]
@@ -197,7 +216,8 @@ mod tests {
         };
         let metadata = brokers.metadata.subscribe();
         let start = |_| {
-            let mut write = Box::pin(write_markers(&ending, LeaderEpoch(0), &brokers.peers, &metadata));
+            let mut write =
+                Box::pin(write_markers(&ending, LeaderEpoch(0), &brokers.peers, &metadata, || ()));
             assert!(tokio::task::unconstrained(&mut write).now_or_never().is_none());
             write
         };

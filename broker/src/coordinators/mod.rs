@@ -123,6 +123,7 @@ impl Coordinators {
         let transaction_config = Arc::new(config.transactions.clone());
         let features = metadata.clone();
         let version = TransactionVersion::new(move || features.borrow().image.feature("transaction.version"));
+        let markers_replicas = Arc::clone(replicas);
         let markers_peers = Arc::clone(&peers);
         let markers_metadata = metadata.clone();
         let transactions = Shards::new(
@@ -135,7 +136,7 @@ impl Coordinators {
             Box::new(move |led| {
                 let peers = Arc::clone(&markers_peers);
                 let metadata = markers_metadata.clone();
-                markers::end_transactions(led.shard, led.epoch, peers, metadata).boxed()
+                markers::end_transactions(led, Arc::clone(&markers_replicas), peers, metadata).boxed()
             }),
         );
 

@@ -6,8 +6,11 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
     ListTransactionsRequest,
 };
+use wire::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
+use wire::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 use super::support::{Producer, Setup, error, init, request, transactional};
+use crate::cluster::{fetch, until};
 use crate::one_node::{ask, text};
 
 async fn add(
@@ -123,5 +126,43 @@ async fn offsets_join_a_transaction_before_their_topic_exists() {
         listed.unknown_state_filters.iter().map(|state| state.as_str()).collect::<Vec<_>>(),
         ["Nonsense"]
     );
+    setup.node.stop().await;
+}
+
+/// Gives `t` a marker that the coordinator has not sent, as if the coordinator were restored from an earlier time.
+async fn write_later_marker(setup: &Setup, (id, epoch): Producer, coordinator_epoch: i32) {
+    let marker = WritableTxnMarker {
+        producer_id: ProducerId(id),
+        producer_epoch: ProducerEpoch(epoch),
+        transaction_result: false,
+        topics: vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }],
+        coordinator_epoch: LeaderEpoch(coordinator_epoch),
+        transaction_version: 0,
+    };
+    let response = setup.client.call(WriteTxnMarkersRequest { markers: vec![marker] }).await.unwrap();
+    assert_eq!(response.markers[0].topics[0].partitions[0].error_code, 0);
+}
+
+#[tokio::test]
+async fn a_producer_whose_epoch_is_behind_a_log_writes_after_its_next_start() {
+    let setup = Setup::start().await;
+    let first = setup.init("id").await;
+    write_later_marker(&setup, (first.0, 5000), 0).await;
+    let write = async |it| setup.produce_errors(request(Some("id"), "t", [transactional(it, 0)]), 12).await;
+    assert_eq!(write(first).await, [Some(InvalidProducerEpoch)]);
+    assert_eq!(write(setup.init("id").await).await, [None]);
+    setup.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_commit_reaches_a_log_that_has_a_later_coordinator_epoch() {
+    let setup = Setup::start().await;
+    let producer = setup.init("id").await;
+    write_later_marker(&setup, producer, 100_000).await;
+    let write = request(Some("id"), "t", [transactional(producer, 0)]);
+    assert_eq!(setup.produce_errors(write, 12).await, [None]);
+    let commit = abort(producer).with_committed(true);
+    assert_eq!(error(setup.client.call(commit).await.unwrap().error_code), None);
+    until("the commit is stable", async || fetch(&setup.client, "t", 0).await.last_stable_offset == 4).await;
     setup.node.stop().await;
 }

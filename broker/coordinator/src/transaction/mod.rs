@@ -243,6 +243,17 @@ impl Transactions {
         }
     }
 
+    /// Like [`Self::marked`], for markers that a partition has refused because it has a later epoch of the producer. If
+    /// this coordinator can still write, it was restored from an earlier time, and the producer needs a new id.
+    pub fn superseded(&mut self, ending: &Ending, now: Millis) {
+        if let Some(slot) = self.slots.get_mut(&ending.transactional_id)
+            && slot.transaction.producer == ending.producer
+        {
+            slot.is_behind = slot.transaction.successor.is_none();
+        }
+        self.marked(ending, now);
+    }
+
     /// Returns the committed state of a transactional id, or `None` if this coordinator does not know it.
     #[must_use]
     pub fn get(&self, transactional_id: &StrBytes) -> Option<&Transaction> {
@@ -269,6 +280,9 @@ impl Transactions {
         let known = &slot.transaction;
         if slot.deadline(&self.config).is_some_and(|at| at <= now) {
             let next = match known.status {
+                Status::Prepare(decision) if slot.is_behind => {
+                    Some(known.complete(decision, now).exhausted())
+                }
                 Status::Prepare(decision) => Some(known.complete(decision, now)),
                 Status::Ongoing => {
                     tracing::info!(transactional_id = %id, producer = %known.producer.id, "transaction timed out: aborting");
@@ -349,7 +363,7 @@ impl CoordinatorShard for Transactions {
 
         match (appended, next) {
             (Ok(_), Some(next)) => {
-                slot.marked = false;
+                (slot.marked, slot.is_behind) = (false, false);
                 slot.transaction = next;
                 self.endings.extend(slot.ending(&id));
             }

@@ -14,13 +14,15 @@ pub(super) struct Slot {
     /// Whether the transaction markers have reached all partitions, so that `CompleteCommit` or `CompleteAbort` can
     /// be written.
     pub(super) marked: bool,
+    /// Whether a partition has refused the markers, because it has a later epoch of the producer.
+    pub(super) is_behind: bool,
     /// The end of the backoff after a failed write. No timer-driven transition runs before this time.
     pub(super) retry_at: Millis,
 }
 
 impl Slot {
     pub(super) fn new(transaction: Transaction) -> Self {
-        Self { transaction, writing: false, marked: false, retry_at: 0 }
+        Self { transaction, writing: false, marked: false, is_behind: false, retry_at: 0 }
     }
 
     pub(super) fn ready(&self) -> Result<&Transaction, ResponseError> {

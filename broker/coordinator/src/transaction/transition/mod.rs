@@ -225,6 +225,12 @@ impl Transaction {
         next
     }
 
+    /// Skips the producer id's remaining epochs, so that the next InitProducerId gets a new one.
+    pub(super) fn exhausted(mut self) -> Self {
+        self.producer.epoch.0 = self.producer.epoch.0.max(LAST_EPOCH);
+        self
+    }
+
     /// The producer id and epoch of the next transaction.
     pub(super) fn next_producer(&self) -> Producer {
         self.successor.unwrap_or(self.producer)
