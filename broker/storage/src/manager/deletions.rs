@@ -19,15 +19,17 @@ impl LogManager {
     /// never. Returns `None` if the directory is offline or stalled.
     pub async fn pending_deletions(&self, id: DirectoryId) -> Option<PendingDeletions> {
         let directory = self.directory(id)?;
-        let sharers = sharers_of(directory).await?;
-
-        let mut pending = PendingDeletions::default();
-        for directory in sharers.iter().chain([directory]) {
-            pending += self.pending_deletions_in(directory).await?;
-        }
-        let own = Arc::clone(directory);
-        directory.run(Access::Administer, move || Ok(own.refresh_space())).await?.ok()??;
-        Some(pending)
+        let measure = async {
+            let sharers = sharers_of(directory).await?;
+            let mut pending = PendingDeletions::default();
+            for directory in sharers.iter().chain([directory]) {
+                pending += self.pending_deletions_in(directory).await?;
+            }
+            let own = Arc::clone(directory);
+            directory.run(Access::Administer, move || Ok(own.refresh_space())).await?.ok()??;
+            Some(pending)
+        };
+        directory.unless_stalled(measure).await.ok()?
     }
 
     /// The other log directories that share the free space of this one. Returns `None` if it is offline or stalled.

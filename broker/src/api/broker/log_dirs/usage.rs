@@ -111,14 +111,18 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
     logs.sort_by_key(PartitionLog::size_bytes);
     for log in logs {
         let Some(directory) = directories.iter().find(|it| it.id == Some(log.directory())) else { continue };
-        let Some(mut replica) = measure(broker, &log, directory, query).await else { continue };
+        let measured = log.unless_stalled(measure(broker, &log, directory, query)).await;
+        let Ok(Some(mut replica)) = measured else { continue };
         if replica.compacts && broker.config.log_cleaner_enable && query.estimate_in.contains(&directory.path)
         {
             // Exclude the active segment, which is compacted only when the directory is saturated (full).
             let closed = replica.segments.iter().rev().nth(1).map_or(0, |segment| segment.next_offset);
             let end = Offset(if directory.state == State::Saturated { i64::MAX } else { closed });
-            let end = end.min(lag_start(&log, &replica).await);
-            replica.compaction = estimate_compaction(&log, end, &mut budget_bytes).await;
+            let estimate = async {
+                let end = end.min(lag_start(&log, &replica).await);
+                estimate_compaction(&log, end, &mut budget_bytes).await
+            };
+            replica.compaction = log.unless_stalled(estimate).await.ok().flatten();
         }
         replicas.push(replica);
     }
