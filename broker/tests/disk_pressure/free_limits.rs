@@ -1,5 +1,9 @@
 //! `plimsoll free` deletes and moves no more than helps, and fills no other disk.
 
+use kafka_protocol::messages::JoinGroupRequest;
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::protocol::StrBytes;
+use quotafs::fault::{Effect, Operation, Rule};
 use serde_json::json;
 
 use super::support::*;
@@ -156,5 +160,85 @@ async fn the_keys_of_a_compacted_topic_go_only_after_the_records_of_a_log() {
     shell.fails("plimsoll free --up-to oldest-records --topic table --yes", "no permitted option").await;
     shell.ok("plimsoll free --up-to all-records --yes").await;
     assert_eq!(shell.start_offset("table").await, 0);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_without_room_for_its_backlog_is_not_called_freed() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1, 2], 16).await;
+    saturate_follower(&cluster).await;
+    for _ in 0..80 {
+        cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
+    }
+
+    shell.fails("plimsoll free --up-to oldest-records --yes", "of their leaders' records").await;
+    assert!((1..40).contains(&shell.start_offset("t").await));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_trims_of_one_run_together_take_no_more_than_the_older_half() {
+    let cluster = start(1).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 8).await;
+    commit(&cluster, "reader", "t", 12).await;
+    saturate(&cluster, 1, "t").await;
+    // Half of the log is not enough.
+    std::fs::write(disk(&cluster, 1).path().join("other"), [0; MIB as usize / 2]).unwrap();
+
+    shell.run("plimsoll free --up-to oldest-records --yes --wait 1s").await;
+    assert!((12..=16).contains(&shell.start_offset("t").await));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_joining_group_does_not_raise_the_risk_of_a_trim_for_a_watermark() {
+    let mut settings = settings();
+    settings.push(("group.initial.rebalance.delay.ms", "5000".to_owned()));
+    let cluster = Cluster::start_with(1, |_| settings.clone()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "read", &[1], 8).await;
+    write(&cluster, "unread", &[1], 12).await;
+    commit(&cluster, "reader", "read", 32).await;
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+    let protocol = JoinGroupRequestProtocol::default().with_name("range".into());
+    let join = JoinGroupRequest::default()
+        .with_group_id(StrBytes::from("newcomer").into())
+        .with_session_timeout_ms(6000)
+        .with_rebalance_timeout_ms(6000)
+        .with_protocol_type("consumer".into())
+        .with_protocols(vec![protocol]);
+    let client = cluster.client(1).await;
+    let free = async {
+        until("the group joins", async || shell.ok("plimsoll group list").await.contains("newcomer")).await;
+        shell.json("plimsoll free --up-to oldest-records --yes --timeout 2m").await
+    };
+    let (joined, report) = tokio::join!(client.call_at(join, 3), free);
+    assert_eq!(joined.unwrap().error_code, 0);
+    assert_eq!(column(&report["applied"], "topic"), json!(["read"]));
+    assert_eq!(column(&report["applied"], "risk"), json!(["consumed_records"]));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survey_ends_when_the_disk_that_it_measures_stalls() {
+    let mut settings = settings();
+    settings.push(("log.dir.stall.timeout.ms", "5000".to_owned()));
+    let mut cluster = Cluster::start(1).await;
+    cluster.add_member(2, &cluster.id(), settings).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[2], 2).await;
+    leave_free(disk(&cluster, 2), HIGH);
+    until_directory(&cluster, 2, 0, "watermark_level", "high").await;
+
+    let faults = disk(&cluster, 2).faults();
+    faults.add(Rule::new("hang", Effect::Hang).on([Operation::Opendir]).at("**/t-0")).unwrap();
+    let report = shell.run("timeout 60 plimsoll free --json").await;
+    faults.clear();
+    assert!(String::from_utf8_lossy(&report.stdout).contains("directories"), "{report:?}");
     cluster.stop().await;
 }

@@ -12,7 +12,7 @@ use wire::ids::{BrokerId, TopicPartition};
 use super::SCARCE;
 use crate::cli::broker_client::BrokerClient;
 use crate::pressure::advice::holders::Reassignment;
-use crate::pressure::advice::{Target, Targets};
+use crate::pressure::advice::{Middles, Target, Targets, middle};
 
 /// Reassignments are omitted from the advice if no controller responds within this time.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,10 +59,21 @@ impl Facts {
         })
     }
 
-    /// Reads the offsets of all partitions of `topics`.
-    pub(super) async fn measure<'a>(&mut self, admin: &Admin, topics: impl Iterator<Item = &'a String>) {
+    /// Reads the offsets of all partitions of `topics`, and adds the new ones to `middles`.
+    pub(super) async fn measure<'a>(
+        &mut self,
+        admin: &Admin,
+        topics: impl Iterator<Item = &'a String>,
+        middles: &mut Middles,
+    ) {
         let topics = BTreeSet::from_iter(topics).into_iter().filter_map(|name| self.topics.get(name));
-        self.inventory.measure(admin, topics.flat_map(Topic::partition_names)).await;
+        let names: Vec<_> = topics.flat_map(Topic::partition_names).collect();
+        self.inventory.measure(admin, names.iter().cloned()).await;
+        for name in names {
+            if let Some(log) = self.inventory.offsets(&name) {
+                middles.entry(name).or_insert(middle(&log));
+            }
+        }
     }
 
     /// The directories that could take replicas of `source`, without those that a hold keeps from it.

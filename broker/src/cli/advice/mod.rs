@@ -16,7 +16,7 @@ use metadata::pressure::Level;
 use super::broker_client::BrokerClient;
 use crate::api::broker::log_dirs::{Directory, Report};
 use crate::pressure::advice::usage::Freed;
-use crate::pressure::advice::{Advice, Need, TOPICS_MAX};
+use crate::pressure::advice::{Advice, Middles, Need, TOPICS_MAX};
 use crate::pressure::report::{DirectoryPressure, PressureReport};
 pub(super) use commands::{Invocation, Style};
 pub(super) use facts::Facts;
@@ -82,7 +82,7 @@ pub(super) async fn advise(client: BrokerClient<'_>, json: bool) -> anyhow::Resu
     let style = Style { connection: &client.connection(), is_for_script: is_for_script(json) };
     let brokers = [BrokerState::read(client).await?];
     let [broker] = &brokers;
-    let (facts, mut advised) = gather(admin, &brokers, &[], TOPICS_MAX).await?;
+    let (facts, mut advised) = gather(admin, &brokers, &[], TOPICS_MAX, &mut Middles::new()).await?;
 
     let mut report = BrokerAdvice { broker: broker.report.broker, directories: Vec::new() };
     for (directory, advice) in advised.pop().transpose()?.unwrap_or_default() {
@@ -110,19 +110,21 @@ pub(super) fn is_for_script(json: bool) -> bool {
 }
 
 /// Returns the advice for each of `brokers`, and the facts that its losses follow from. It considers the `largest` topics
-/// of each directory, and the named `topics`.
+/// of each directory, and the named `topics`. Their partitions are added to `middles` if they are new.
 pub(super) async fn gather<'a>(
     admin: &Admin,
     brokers: &'a [BrokerState<'_>],
     topics: &[String],
     largest: usize,
+    middles: &mut Middles,
 ) -> anyhow::Result<(Facts, Vec<Advised<'a>>)> {
     if brokers.iter().all(|broker| broker.short().next().is_none()) {
         return Ok((Facts::default(), brokers.iter().map(|_| Ok(Vec::new())).collect()));
     }
     let mut facts = Facts::gather(admin).await?;
     let drafts = join_all(brokers.iter().map(|broker| Draft::new(broker, &facts, topics, largest))).await;
-    facts.measure(admin, drafts.iter().flatten().flat_map(Draft::topics)).await;
-    let advised = join_all(drafts.into_iter().map(async |draft| draft?.advise(&facts).await)).await;
+    facts.measure(admin, drafts.iter().flatten().flat_map(Draft::topics), middles).await;
+    let middles = &*middles;
+    let advised = join_all(drafts.into_iter().map(async |draft| draft?.advise(&facts, middles).await)).await;
     Ok((facts, advised))
 }

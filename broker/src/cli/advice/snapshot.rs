@@ -12,7 +12,7 @@ use crate::api::broker::log_dirs::UsageQuery;
 use crate::coordinators::internal_topics::is_internal;
 use crate::pressure::advice::holders::Holders;
 use crate::pressure::advice::usage::ReplicaUsage;
-use crate::pressure::advice::{Advice, Note, Snapshot, TOPICS_MAX, middle};
+use crate::pressure::advice::{Advice, Middles, Note, Snapshot, TOPICS_MAX};
 
 /// The maximum number of topics per directory for which the size of already consumed records is measured.
 const CONSUMED_CANDIDATES_MAX: usize = 200;
@@ -72,7 +72,7 @@ impl<'a, 'b> Draft<'a, 'b> {
         self.topics.iter()
     }
 
-    pub(super) async fn advise(self, facts: &Facts) -> Advised<'a> {
+    pub(super) async fn advise(self, facts: &Facts, middles: &Middles) -> Advised<'a> {
         let broker = self.broker;
         if self.described.is_empty() {
             return Ok(Vec::new());
@@ -83,7 +83,8 @@ impl<'a, 'b> Draft<'a, 'b> {
             facts.largest_bytes.iter().filter(|(name, _)| self.topics.contains(name.topic.as_str()));
         let mut snapshot = Snapshot {
             largest_bytes: largest_bytes.map(|(name, bytes)| (name.clone(), *bytes)).collect(),
-            replicas: self.measure(facts).await?,
+            replicas: self.measure(facts, middles).await?,
+            middles: middles.clone(),
             assignments: partitions.map(|it| (it.name.clone(), it.replicas.clone())).collect(),
             targets: facts.targets_for(BrokerId(broker.report.broker)),
             cordoned: facts.cordoned.clone(),
@@ -121,7 +122,7 @@ impl<'a, 'b> Draft<'a, 'b> {
     }
 
     /// Measures the selected topics, with the positions of the offsets at which a trim may end.
-    async fn measure(&self, facts: &Facts) -> anyhow::Result<Vec<ReplicaUsage>> {
+    async fn measure(&self, facts: &Facts, middles: &Middles) -> anyhow::Result<Vec<ReplicaUsage>> {
         let mut query = UsageQuery { topics: self.topics.clone(), ..UsageQuery::default() };
         query.estimate_in = self.broker.short().map(|directory| directory.path.clone()).collect();
         let replicas =
@@ -130,8 +131,10 @@ impl<'a, 'b> Draft<'a, 'b> {
             replicas.filter(|(_, it)| self.topics.contains(it.partition.topic.as_str())).collect();
         for (_, Replica { partition, .. }) in &replicas {
             query.offsets.insert(partition.to_string(), facts.inventory.consumed(partition).unwrap_or(0));
-            if let Some(log) = facts.inventory.offsets(partition) {
-                query.more_offsets.insert(partition.to_string(), vec![log.start, middle(&log), log.end]);
+            if let Some((log, middle)) = facts.inventory.offsets(partition).zip(middles.get(partition)) {
+                query
+                    .more_offsets
+                    .insert(partition.to_string(), vec![log.start, log.start.max(*middle), log.end]);
             }
         }
         if let Some(measured) = self.broker.client.usage(&query).await? {

@@ -1,5 +1,6 @@
 //! The state of the cluster's log directories.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -8,6 +9,7 @@ use admin::terminal::{Failures, printable};
 use anyhow::ensure;
 use futures::future::join_all;
 use serde::Serialize;
+use wire::ids::BrokerId;
 
 use crate::api::broker::log_dirs::LogDirsReportRequest;
 use crate::cli::advice::BrokerState;
@@ -128,22 +130,36 @@ pub(super) async fn read_brokers<'a>(
     admin: &'a Admin,
     failures: &mut Failures,
 ) -> anyhow::Result<Vec<BrokerState<'a>>> {
-    let cluster = admin.cluster().await?;
-    let read = cluster.ids().map(async |id| {
+    let ids = admin.cluster().await?.ids().collect();
+    Ok(read_some(admin, ids, failures).await)
+}
+
+async fn read_some<'a>(
+    admin: &'a Admin,
+    ids: BTreeSet<BrokerId>,
+    failures: &mut Failures,
+) -> Vec<BrokerState<'a>> {
+    let read = ids.iter().copied().map(async |id| {
         let client = BrokerClient { admin, peer: admin.peer(id).await? };
         ensure!(client.has::<LogDirsReportRequest>(), "it gives no advice, as Apache Kafka does not");
         BrokerState::read(client).await
     });
-    let results = cluster.ids().zip(join_all(read).await);
+    let results = ids.iter().zip(join_all(read).await);
     let read = results.filter_map(|(id, result)| {
         failures.check(format_args!("broker {id}"), result.map_err(|it| describe(&it)))
     });
-    Ok(read.collect())
+    read.collect()
 }
 
 /// The directories of the brokers that respond.
 pub(super) async fn measure(admin: &Admin) -> anyhow::Result<Vec<Disk>> {
     Ok(read_brokers(admin, &mut Failures::default()).await?.iter().flat_map(Disk::all_of).collect())
+}
+
+/// Like [`measure`], for only the brokers of `places`, so that a silent other one does not make the result stale.
+pub(super) async fn measure_brokers_of(admin: &Admin, places: impl IntoIterator<Item = &Place>) -> Vec<Disk> {
+    let ids = places.into_iter().map(|place| BrokerId(place.broker)).collect();
+    read_some(admin, ids, &mut Failures::default()).await.iter().flat_map(Disk::all_of).collect()
 }
 
 #[cfg(test)]

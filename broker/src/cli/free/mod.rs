@@ -1,5 +1,6 @@
 //! `plimsoll free`
 
+mod backlog;
 mod disks;
 mod merge;
 mod outlook;
@@ -19,7 +20,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::connect;
-use crate::pressure::advice::Risk;
+use crate::pressure::advice::{Middles, Risk};
 use outlook::Outlook;
 use run::Run;
 use survey::{Choice, Survey};
@@ -80,6 +81,7 @@ impl Free {
             applied: Vec::new(),
             planned: Vec::new(),
             supplied: HashSet::new(),
+            middles: Middles::new(),
         };
         run.look().await?;
         let before = run.survey.directories.clone();

@@ -20,8 +20,6 @@ pub(super) struct Policy {
     /// the first deletion. So a directory that fills again, or whose space does not return, costs no further records.
     allowances: HashMap<Place, Freed>,
     taken: Vec<Invocation>,
-    /// The partitions that have lost their oldest records. More of them count as all records.
-    halved: HashSet<(String, i32)>,
     awaited: HashSet<(Place, String, WorkKind)>,
 }
 
@@ -32,7 +30,6 @@ impl Policy {
             was_any_full: disks.iter().any(Disk::is_full),
             allowances: HashMap::new(),
             taken: Vec::new(),
-            halved: HashSet::new(),
             awaited: HashSet::new(),
         }
     }
@@ -83,16 +80,13 @@ impl Policy {
             // An operator set a hold on purpose, and there is always a trim of the right size beside one that empties.
             let is_manual =
                 suggestion.releases_hold() || suggestion.trim().is_some_and(|trim| trim.is_emptying);
-            self.risk_of(suggestion) <= self.risk_max
-                && !is_manual
-                && !is_spent
-                && served(choice).next().is_some()
+            suggestion.risk <= self.risk_max && !is_manual && !is_spent && served(choice).next().is_some()
         });
 
         // Within a risk, the keys of compacted topics go last.
         let harm = |choice: &Choice| {
             let suggestion = &choice.suggestion;
-            (self.risk_of(suggestion), suggestion.trim().is_some_and(|trim| trim.is_only_compacted))
+            (suggestion.risk, suggestion.trim().is_some_and(|trim| trim.is_only_compacted))
         };
         let first = permitted.clone().min_by_key(|choice| harm(choice))?;
         if copied_bytes(first).is_some() {
@@ -109,11 +103,6 @@ impl Policy {
         let enough =
             alike.find(|choice| served(choice).any(|(gain, disk)| gain.freed().covers(disk.needed())));
         Some(enough.unwrap_or(first))
-    }
-
-    fn risk_of(&self, suggestion: &Suggestion) -> Risk {
-        let is_halved = trimmed(suggestion).any(|partition| self.halved.contains(&partition));
-        if suggestion.risk == Risk::OldestRecords && is_halved { Risk::AllRecords } else { suggestion.risk }
     }
 
     fn helps(&self, suggestion: &Suggestion, gain: &Gain, disk: &Disk) -> bool {
@@ -141,9 +130,6 @@ impl Policy {
     pub(super) fn note_taken(&mut self, choice: &Choice, disks: &[Disk]) {
         let suggestion = &choice.suggestion;
         self.taken.push(suggestion.invocation.clone());
-        if suggestion.risk == Risk::OldestRecords {
-            self.halved.extend(trimmed(suggestion));
-        }
         let started = match suggestion.action {
             Action::Move { partition, .. } => Some(WorkKind::Move(partition)),
             Action::Tier => Some(WorkKind::Upload),
@@ -204,12 +190,6 @@ impl Policy {
 /// The bytes that an option copies, if it is a move.
 const fn copied_bytes(choice: &Choice) -> Option<u64> {
     if let Action::Move { copied_bytes, .. } = &choice.suggestion.action { Some(*copied_bytes) } else { None }
-}
-
-/// The partitions that an option trims.
-fn trimmed(suggestion: &Suggestion) -> impl Iterator<Item = (String, i32)> {
-    let partitions = suggestion.trim().into_iter().flat_map(|trim| trim.offsets.keys());
-    partitions.map(|partition| (suggestion.topic.clone(), *partition))
 }
 
 /// Whether options of this risk delete records at once, and so free a known amount.
@@ -293,20 +273,6 @@ mod tests {
                 [2, 20].map(|mib| choice(Risk::StrayLog, "a", Action::DeleteStray("/s".into()), mib * MIB));
             let policy = Policy::new(Risk::StrayLog, &disks);
             assert!(policy.pick(&strays[..1], &disks).is_none() && policy.pick(&strays, &disks).is_some());
-        }
-    }
-
-    #[test]
-    fn a_second_halving_counts_as_all_records_and_comes_before_the_topic() {
-        let disks = [disk("saturated")];
-        let mut later = vec![trim(Risk::OldestRecords, "b", 9, 11 * MIB)];
-        later.extend(options().pop());
-        for (risk_max, expected) in
-            [(Risk::OldestRecords, None), (Risk::WholeTopic, Some(Risk::OldestRecords))]
-        {
-            let mut policy = Policy::new(risk_max, &disks);
-            policy.note_taken(&trim(Risk::OldestRecords, "b", 5, 4 * MIB), &disks);
-            assert_eq!(policy.pick(&later, &disks).map(|choice| choice.suggestion.risk), expected);
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
-use admin::terminal::{Failures, ask};
+use admin::terminal::{Failures, ask, bytes};
 use anyhow::{Context as _, ensure};
 use tokio::process::Command;
 use wire::ids::TopicPartition;
@@ -14,10 +14,10 @@ use super::policy::{Policy, is_deletion};
 use super::screen::Screen;
 use super::survey::{Choice, Survey, UnderWay};
 use super::watch::{self, End, Expected};
-use super::{CHILD_VARIABLE, Free};
+use super::{CHILD_VARIABLE, Free, backlog};
 use crate::cli::advice::{self, Invocation};
 use crate::cli::describe;
-use crate::pressure::advice::{Action, Risk, TOPICS_MAX, WorkKind};
+use crate::pressure::advice::{Action, Middles, Risk, TOPICS_MAX, WorkKind};
 
 /// A path to the running executable that works even if the binary was deleted or replaced.
 const OWN_PROGRAM: &str = "/proc/self/exe";
@@ -39,6 +39,8 @@ pub(super) struct Run<'a> {
     pub(super) planned: Vec<Choice>,
     /// The directories for which an unattended run has deleted enough.
     pub(super) supplied: HashSet<Place>,
+    /// The middle of each partition when an unattended run first saw it, so that its oldest records stay the same ones.
+    pub(super) middles: Middles,
 }
 
 impl Run<'_> {
@@ -50,14 +52,18 @@ impl Run<'_> {
 
     pub(super) async fn look(&mut self) -> anyhow::Result<()> {
         let is_unattended = self.free.up_to.is_some() || self.free.lossless;
+        if !is_unattended {
+            self.middles.clear();
+        }
         self.survey =
             self.take_survey(if is_unattended { UNATTENDED_TOPICS_MAX } else { TOPICS_MAX }).await?;
         Ok(())
     }
 
-    async fn take_survey(&self, largest: usize) -> anyhow::Result<Survey> {
+    async fn take_survey(&mut self, largest: usize) -> anyhow::Result<Survey> {
         let is_for_script = advice::is_for_script(self.free.output.is_json());
-        Survey::take(self.admin, is_for_script, &self.free.topic, largest, &self.supplied).await
+        Survey::take(self.admin, is_for_script, &self.free.topic, largest, &self.supplied, &mut self.middles)
+            .await
     }
 
     fn show(&self, shows_commands: bool) {
@@ -109,6 +115,7 @@ impl Run<'_> {
 
     pub(super) async fn automatically(&mut self, risk_max: Risk) -> anyhow::Result<()> {
         let mut policy = Policy::new(risk_max, &self.survey.directories);
+        let were_full: Vec<_> = self.survey.full().map(|disk| disk.place.clone()).collect();
         let mut looked_again_since = None;
         let mut replans = 0;
         loop {
@@ -121,17 +128,19 @@ impl Run<'_> {
             let Some(choice) = policy.pick(&self.survey.options, &self.survey.directories).cloned() else {
                 // Retry while committed offsets are unavailable: without them, deleting consumed records cannot be
                 // offered.
-                if risk_max >= Risk::ConsumedRecords && self.looks_again(&mut looked_again_since).await? {
+                if risk_max >= Risk::ConsumedRecords
+                    && self.looks_again(&policy, &mut looked_again_since).await?
+                {
                     continue;
                 }
                 break;
             };
             if choice.suggestion.risk > Risk::ConsumedRecords
-                && self.looks_again(&mut looked_again_since).await?
+                && self.looks_again(&policy, &mut looked_again_since).await?
             {
                 continue;
             }
-            if is_deletion(choice.suggestion.risk) && self.has_need_fallen(&choice).await? {
+            if is_deletion(choice.suggestion.risk) && self.has_need_fallen(&choice).await {
                 replans += 1;
                 ensure!(
                     replans <= REPLANS_MAX,
@@ -141,7 +150,7 @@ impl Run<'_> {
                 continue;
             }
 
-            replans = 0;
+            (replans, looked_again_since) = (0, None);
             policy.note_taken(&choice, &self.survey.directories);
             self.supplied = policy.supplied(&self.survey.directories);
             // Stop if the command fails. Continuing could run a destructive command only because a harmless one
@@ -150,6 +159,7 @@ impl Run<'_> {
             self.look().await?;
         }
 
+        self.ensure_room_to_catch_up(&policy, were_full).await?;
         if self.survey.directories.iter().any(|disk| policy.must_get_space(disk)) {
             self.look_at_largest().await?;
             self.show(true);
@@ -169,15 +179,46 @@ impl Run<'_> {
         self.ensure_none(Disk::is_full, "it has filled again")
     }
 
+    /// Fails for the directories among `were_full` that got the space to return, but not for their replicas' backlog.
+    /// Nothing is deleted for that: it would cost every replica the records for which only this one lacks room.
+    async fn ensure_room_to_catch_up(
+        &mut self,
+        policy: &Policy,
+        mut were_full: Vec<Place>,
+    ) -> anyhow::Result<()> {
+        let is_pending =
+            |disk: &&Disk| disk.is_return_held || (disk.is_short() && !policy.has_had_enough(disk));
+        were_full.retain(|place| !self.survey.full().filter(is_pending).any(|disk| disk.place == *place));
+        if were_full.is_empty() {
+            return Ok(());
+        }
+        let mut failures = Failures::default();
+        for (place, backlog_bytes) in backlog::too_large(self.admin, &were_full, self.free.wait).await? {
+            failures.add(
+                &place,
+                format_args!(
+                    "it fills again as its replicas catch up: they still lack {} of their leaders' records. Enlarge \
+                     the disk, move replicas away, or trim their topics by that much",
+                    bytes(backlog_bytes)
+                ),
+            );
+        }
+        if !failures.is_empty() {
+            self.look().await?;
+        }
+        failures.finish()
+    }
+
     /// A survey measures the needs first. Work that ended before it came to the logs is in neither measurement.
-    async fn has_need_fallen(&self, choice: &Choice) -> anyhow::Result<bool> {
+    async fn has_need_fallen(&self, choice: &Choice) -> bool {
         // A small cluster's survey is too short to notice another program that is freeing space.
         if !self.applied.iter().any(|taken| is_deletion(taken.suggestion.risk)) {
             tokio::time::sleep(RESURVEY_INTERVAL).await;
         }
-        let later = disks::measure(self.admin).await?;
+        let later =
+            disks::measure_brokers_of(self.admin, choice.directories.iter().map(|gain| &gain.place)).await;
         let mut served = choice.directories.iter().filter_map(|gain| gain.disk(&self.survey.directories));
-        Ok(served.any(|disk| disk.needs_less_in(&later)))
+        served.any(|disk| disk.needs_less_in(&later))
     }
 
     /// Waits until the work under way has freed its space, or is stuck.
@@ -204,9 +245,10 @@ impl Run<'_> {
 
     /// Queries the cluster again if some groups' committed offsets are unknown, as happens while coordinators move
     /// off a full disk. Returns false if that is unnecessary, or after a third of the request timeout.
-    async fn looks_again(&mut self, since: &mut Option<Instant>) -> anyhow::Result<bool> {
+    async fn looks_again(&mut self, policy: &Policy, since: &mut Option<Instant>) -> anyhow::Result<bool> {
         let is_incomplete = self.survey.options.iter().any(|choice| choice.suggestion.is_unread_incomplete);
-        let is_needed = is_incomplete && self.survey.directories.iter().any(Disk::lacks_room);
+        let is_needed =
+            is_incomplete && self.survey.directories.iter().any(|disk| policy.must_get_space(disk));
         if !is_needed || since.get_or_insert_with(Instant::now).elapsed() >= self.free.options.timeout() / 3 {
             return Ok(false);
         }

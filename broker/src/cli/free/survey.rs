@@ -13,7 +13,7 @@ use super::merge::{Merged, merge};
 use crate::cli::advice::{self, Style, Suggestion};
 use crate::cli::describe;
 use crate::pressure::advice::usage::Freed;
-use crate::pressure::advice::{Action, Remedy, WorkKind};
+use crate::pressure::advice::{Action, Middles, Remedy, WorkKind};
 use crate::pressure::report::DirectoryPressure;
 
 #[derive(Default, Serialize)]
@@ -84,11 +84,12 @@ impl Survey {
         topics: &[String],
         largest: usize,
         supplied: &HashSet<Place>,
+        middles: &mut Middles,
     ) -> anyhow::Result<Self> {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
-        let (facts, advised) = advice::gather(admin, &brokers, topics, largest).await?;
+        let (facts, advised) = advice::gather(admin, &brokers, topics, largest, middles).await?;
 
         let mut remedies = Vec::new();
         for (broker, advised) in brokers.iter().zip(advised) {

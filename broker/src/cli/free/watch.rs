@@ -11,7 +11,7 @@ use super::disks::{self, Disk, Place};
 use super::survey::Gain;
 use crate::pressure::report::Processed;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Free space must be stable for this long before it is trusted. Brokers measure it about once a second.
 const STEADY: Duration = Duration::from_secs(2);
 /// Changes in free space below this size are ignored, because routine coordinator writes and checkpoints cause them.

@@ -30,6 +30,9 @@ pub(crate) const TOPICS_MAX: usize = 5;
 /// The maximum number of replica moves that the advice suggests.
 const MOVES_MAX: usize = 5;
 
+/// For each partition, the offset before which its records count as the oldest ones.
+pub(crate) type Middles = BTreeMap<TopicPartition, i64>;
+
 /// The facts about one broker that the advice is based on.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshot {
@@ -39,6 +42,7 @@ pub(crate) struct Snapshot {
     pub(crate) assignments: BTreeMap<TopicPartition, Vec<BrokerId>>,
     /// The size of the largest replica of each of those partitions, on any broker.
     pub(crate) largest_bytes: BTreeMap<TopicPartition, u64>,
+    pub(crate) middles: Middles,
     /// The log directories that could receive replicas from the broker.
     pub(crate) targets: Targets,
     /// The brokers that no assignment may name, because their directories are all cordoned.

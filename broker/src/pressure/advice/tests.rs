@@ -30,7 +30,9 @@ fn cluster(replicas: Vec<ReplicaUsage>) -> (Snapshot, Inventory) {
     let mut inventory = Inventory::default();
     replicas.iter().for_each(|it| inventory.insert(it.name(), it.start_offset..it.high_watermark, &[]));
     let assignments = replicas.iter().map(|it| (it.name(), vec![BrokerId(0)])).collect();
-    (Snapshot { assignments, replicas, ..Snapshot::default() }, inventory)
+    let middles =
+        replicas.iter().map(|it| (it.name(), middle(&(it.start_offset..it.high_watermark)))).collect();
+    (Snapshot { assignments, replicas, middles, ..Snapshot::default() }, inventory)
 }
 
 fn advise((snapshot, inventory): &(Snapshot, Inventory), is_saturated: bool, missing_mib: u64) -> Advice {

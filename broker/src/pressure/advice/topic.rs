@@ -176,8 +176,13 @@ impl TopicAdvisor<'_> {
             });
         }
         if let Some(goal) = goal {
-            let older_half =
-                |replica: &ReplicaUsage, log: &Range<i64>| (!replica.has_remote_only()).then(|| middle(log));
+            let older_half = |replica: &ReplicaUsage, _: &Range<i64>| {
+                if replica.has_remote_only() {
+                    None
+                } else {
+                    self.snapshot.middles.get(&replica.name()).copied()
+                }
+            };
             // The oldest records of a compacted topic are the current values of their keys.
             if is_only_compacted || !add(Risk::OldestRecords, Some(goal), &older_half).covers(goal) {
                 add(Risk::AllRecords, Some(goal), &|_, log| Some(log.end));
