@@ -178,12 +178,13 @@ async fn an_idle_follower_learns_of_its_leaders_retention() {
 }
 
 /// The leader commits alone, so its high watermark has moved on by the time of each fetch (KAFKA-4485).
-#[tokio::test(flavor = "multi_thread")]
-async fn a_slow_follower_that_keeps_up_joins_the_isr_under_steady_writes() {
+async fn move_to_a_slow_follower_under_steady_writes(leader_bytes_per_s: &str) {
     let mut cluster = Cluster::start(2).await;
     cluster.create_topic_on("t", &[1]).await;
+    cluster.configure((2, "t"), "leader.replication.throttled.replicas", "*").await;
+    cluster.configure((4, "1"), "leader.replication.throttled.rate", leader_bytes_per_s).await;
     cluster.produce_until_accepted("t", "first", 100).await;
-    let slow = Rule::new("slow", Effect::DelayMs(1000)).on([Operation::Write]).at("**/t-0/*.log");
+    let slow = Rule::new("slow", Effect::DelayMs(500)).on([Operation::Write]).at("**/t-0/*.log");
     cluster.member(2).disk.faults().add(slow).unwrap();
 
     let write = async || loop {
@@ -198,4 +199,15 @@ async fn a_slow_follower_that_keeps_up_joins_the_isr_under_steady_writes() {
         () = write() => {}
     }
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_follower_that_keeps_up_joins_the_isr_under_steady_writes() {
+    move_to_a_slow_follower_under_steady_writes("1000000000").await;
+}
+
+/// The follower's first fetch exhausts the quota for good.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_the_high_watermark_waits_for_is_not_throttled() {
+    move_to_a_slow_follower_under_steady_writes("1").await;
 }

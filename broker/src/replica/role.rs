@@ -368,6 +368,12 @@ impl Leadership {
         self.isr.may_hold(replica)
     }
 
+    /// Whether the high watermark waits for a replica: it is in the maximal ISR, or about to be proposed for it.
+    pub(crate) fn waits_for(&self, replica: BrokerId) -> bool {
+        self.isr.may_hold(replica)
+            || self.followers.iter().any(|f| f.replica == replica && f.awaited_until.is_some())
+    }
+
     /// Whether enough replicas are in sync for `acks=all`.
     pub(crate) fn has_min_isr(&self) -> bool {
         self.isr.committed().len() >= self.min_isr

@@ -326,12 +326,12 @@ impl Wanted {
         }
     }
 
-    /// Whether the follower is out of sync and the leader's replication quota is exhausted (KIP-73).
+    /// Whether the leader's replication quota is exhausted (KIP-73), and producers do not wait for the follower.
     fn is_throttled(&self, replicas: &ReplicaManager, follower: Follower) -> bool {
         self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
             partition.throttled().as_leader()
                 && replicas.throttles().leader.closed_until(Instant::now()).is_some()
-                && !partition.leading(|leader| leader.isr().contains(&follower.id)).unwrap_or_default()
+                && partition.leading(|leader| leader.waits_for(follower.id)) != Some(true)
         })
     }
 
