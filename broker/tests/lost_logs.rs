@@ -94,13 +94,13 @@ async fn write_with_an_old_stray(cluster: &mut Cluster, replicas: &[i32]) {
     cluster.produce_until_accepted("t", "not copied", 100).await;
 }
 
-/// Restarts broker 2 without its log, and waits until it has adopted the stray.
+/// Restarts broker 2 without its log, and waits until it has one again.
 async fn lose_the_log(cluster: &mut Cluster) {
     let log = cluster.member(2).disk.path().join("t-0");
     cluster.stop_member(2).await;
     std::fs::remove_dir_all(&log).unwrap();
     cluster.start_member(2).await;
-    until("the stray is adopted", async || log.exists()).await;
+    until("there is a log", async || log.exists()).await;
 }
 
 async fn with_an_old_stray_in_place_of_the_log(replicas: &[i32]) -> Cluster {
@@ -112,7 +112,7 @@ async fn with_an_old_stray_in_place_of_the_log(replicas: &[i32]) -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_old_stray_brings_no_deleted_record_back() {
+async fn a_stray_that_ends_before_the_log_start_is_kept_aside() {
     let mut cluster = Cluster::start(2).await;
     write_with_an_old_stray(&mut cluster, &[2]).await;
     cluster.delete_records("t").await;
@@ -120,6 +120,7 @@ async fn an_old_stray_brings_no_deleted_record_back() {
     assert_eq!(cluster.produce_to_new_leader("t", "new", 100).await.unwrap(), 2);
     let read = fetch(&cluster.client(2).await, "t", 2).await;
     assert_eq!((read.error_code, read.log_start_offset), (0, 2));
+    assert_eq!(cluster.strays(2).await.len(), 1);
     cluster.stop().await;
 }
 

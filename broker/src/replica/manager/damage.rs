@@ -108,14 +108,17 @@ impl ReplicaManager {
     /// offsets that the checkpoint files list for it are marked as damaged, as far as its new or adopted `log`
     /// lacks them. Otherwise it could become leader and reuse them.
     pub(super) async fn note_lost_directory(&self, log: &PartitionLog, wanted: &PartitionImage) {
-        let may_lead = wanted.leader.is_none() || electable(wanted).any(|it| it == self.config.node_id);
-        let is_starting = !*self.ready.borrow();
-        if is_starting
-            && may_lead
+        if self.keeps_lost_offsets(wanted)
             && let Err(error) = self.logs.restore_lost_offsets(log).await
         {
             tracing::error!(partition = %log.topic_partition(), %error, "cannot record the loss of a partition's directory");
         }
+    }
+
+    /// Whether the offsets of the replica's directory still apply, if it was missing at start-up.
+    pub(super) fn keeps_lost_offsets(&self, wanted: &PartitionImage) -> bool {
+        let may_lead = wanted.leader.is_none() || electable(wanted).any(|it| it == self.config.node_id);
+        may_lead && !*self.ready.borrow()
     }
 }
 

@@ -38,13 +38,12 @@ impl Log {
     }
 
     /// Makes this log, which is new or an old copy, cover the `offsets` of a log of the partition whose files were
-    /// lost. Those that it lacks are marked as damaged. Its records before them had been deleted.
+    /// lost. Those that it lacks are marked as damaged.
     pub(crate) fn declare_lost(&mut self, offsets: Range<Offset>, now_ms: i64) -> Result<(), FileError> {
-        if self.shared.read().end_offset <= offsets.start {
+        if self.shared.read().end_offset == Offset(0) {
             self.truncate_fully_and_start_at(offsets.start, now_ms)?;
         }
-        self.lose_until(offsets.end, now_ms)?;
-        self.save_start_offset(offsets.start).map(drop)
+        self.lose_until(offsets.end, now_ms)
     }
 
     /// Marks the offsets from the log end offset to `end` as damaged, because a lost directory had them.
