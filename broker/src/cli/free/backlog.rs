@@ -1,19 +1,22 @@
 //! Finds the directories that come back online, only to fill again when their replicas catch up.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
-use admin::client::{Admin, LogDir};
+use admin::client::Admin;
+use wire::ids::{BrokerId, TopicPartition};
 
 use super::disks::{self, Place};
 use super::watch::POLL_INTERVAL;
+use crate::api::broker::log_dirs::UsageQuery;
+use crate::cli::broker_client::BrokerClient;
+use crate::pressure::advice::usage::ReplicaUsage;
 
 /// A smaller backlog is not named as the reason why a directory is full.
 const BACKLOG_BYTES_MIN: u64 = 1 << 20;
 
-/// Returns those of `places` that have no room for what their replicas lack, each with that many bytes. Sizes only
-/// suggest a backlog, because replicas are compacted at different times. So this first waits up to `timeout` for them
-/// to catch up, or to fill their directory.
+/// Returns those of `places` that have no room for what their replicas lack, each with that many bytes. Both figures
+/// change while the replicas catch up, so this first waits up to `timeout` for the rest to fit, or to fill a directory.
 pub(super) async fn too_large(
     admin: &Admin,
     places: &[Place],
@@ -21,11 +24,12 @@ pub(super) async fn too_large(
 ) -> anyhow::Result<Vec<(Place, u64)>> {
     let started = Instant::now();
     loop {
-        let backlogs = measure(admin).await?;
+        let backlogs = measure(admin, places.iter().map(|place| BrokerId(place.broker)).collect()).await?;
         let (mut found, mut is_any_full) = (Vec::new(), false);
-        for disk in disks::measure_brokers_of(admin, places).await {
+        for disk in disks::measure_brokers_of(admin, backlogs.keys()).await {
             let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
-            let room_bytes = if disk.is_full() { BACKLOG_BYTES_MIN } else { disk.usable_bytes };
+            let room_bytes =
+                if disk.is_full() { BACKLOG_BYTES_MIN } else { disk.usable_bytes + disk.deleted_bytes };
             if places.contains(&disk.place) && bytes > room_bytes {
                 is_any_full |= disk.is_full();
                 found.push((disk.place, bytes));
@@ -38,26 +42,55 @@ pub(super) async fn too_large(
     }
 }
 
-/// The bytes by which each directory's replicas outside the ISR are smaller than the largest of their partitions.
-async fn measure(admin: &Admin) -> anyhow::Result<HashMap<Place, u64>> {
-    let partitions = admin.all_topics().await?.into_iter().flat_map(|topic| topic.partitions);
-    let isrs: HashMap<_, _> = partitions.map(|partition| (partition.name, partition.isr)).collect();
-    let described = admin.log_dirs(admin.cluster().await?.running()).await;
-    let largest_bytes = LogDir::largest_replicas(described.values().flatten().flatten());
-
+/// For each directory of `brokers` with replicas outside the ISR, the size of the leaders' records that those lack.
+async fn measure(admin: &Admin, brokers: BTreeSet<BrokerId>) -> anyhow::Result<HashMap<Place, u64>> {
+    let topics = admin.all_topics().await?;
     let mut backlogs = HashMap::new();
-    for (broker, directories) in &described {
-        for directory in directories.iter().flatten() {
-            let mut bytes = 0;
-            for replica in &directory.replicas {
-                if isrs.get(&replica.partition).is_some_and(|isr| !isr.contains(broker))
-                    && let Some(largest_bytes) = largest_bytes.get(&replica.partition)
-                {
-                    bytes += largest_bytes - replica.size_bytes;
-                }
+    for broker in brokers {
+        let mut leaders = HashMap::new();
+        for partition in topics.iter().flat_map(|topic| &topic.partitions) {
+            if partition.replicas.contains(&broker)
+                && !partition.isr.contains(&broker)
+                && let Some(leader) = partition.leader
+            {
+                leaders.insert(&partition.name, leader);
             }
-            backlogs.insert(Place { broker: broker.0, path: directory.path.clone().into() }, bytes);
+        }
+        if leaders.is_empty() {
+            continue;
+        }
+
+        let mut by_leader = BTreeMap::<BrokerId, HashMap<TopicPartition, ReplicaUsage>>::new();
+        for own in usage(admin, broker, leaders.keys().map(|name| (*name, 0))).await {
+            if let Some(leader) = leaders.get(&own.name()) {
+                by_leader.entry(*leader).or_default().insert(own.name(), own);
+            }
+        }
+        for (leader, replicas) in by_leader {
+            let ends = replicas.iter().map(|(name, own)| (name, own.high_watermark));
+            for whole in usage(admin, leader, ends).await {
+                let Some(own) = replicas.get(&whole.name()) else { continue };
+                let place = Place { broker: broker.0, path: own.directory.clone() };
+                *backlogs.entry(place).or_default() +=
+                    whole.size_bytes() - whole.bytes_before(own.high_watermark);
+            }
         }
     }
     Ok(backlogs)
+}
+
+/// A broker's replicas of the topics in `offsets`, with the positions of those. There are none if it does not respond,
+/// which the survey reports.
+async fn usage(
+    admin: &Admin,
+    broker: BrokerId,
+    offsets: impl Iterator<Item = (&TopicPartition, i64)>,
+) -> Vec<ReplicaUsage> {
+    let mut query = UsageQuery::default();
+    for (name, offset) in offsets {
+        query.topics.insert(name.topic.to_string());
+        query.offsets.insert(name.to_string(), offset);
+    }
+    let Ok(peer) = admin.peer(broker).await else { return Vec::new() };
+    BrokerClient { admin, peer }.usage(&query).await.ok().flatten().unwrap_or_default()
 }

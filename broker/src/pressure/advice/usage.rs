@@ -192,7 +192,7 @@ impl ReplicaUsage {
     }
 
     /// The size of the records before `offset`. Part of a segment counts only if the offset's position is known.
-    pub(super) fn bytes_before(&self, offset: i64) -> u64 {
+    pub(crate) fn bytes_before(&self, offset: i64) -> u64 {
         let position = self.positions.iter().find(|(known, _)| *known == offset).map_or(0, |it| it.1);
         (self.size_bytes() - self.bytes_behind(offset) + position).min(self.size_bytes())
     }
