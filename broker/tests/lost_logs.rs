@@ -133,10 +133,10 @@ async fn an_old_stray_does_not_win_recovery_with_offsets_that_it_lacks() {
     cluster.configure((2, "t"), "min.insync.replicas", "2").await;
     life.shutdown_background();
     cluster.bury(3);
+    cluster.until_partition("the follower is fenced", "t", |it| it.isr_nodes == [2]).await;
     let uncommitted = request(None, "t", [batch().build()]).with_acks(1);
     let response = cluster.client(2).await.call_at(uncommitted, 11).await.unwrap();
     assert_eq!(response.responses[0].partition_responses[0].base_offset, 2);
-    cluster.until_partition("the follower is fenced", "t", |it| it.isr_nodes == [2]).await;
     lose_the_log(&mut cluster).await;
 
     cluster.start_member(3).await;
