@@ -164,6 +164,61 @@ async fn an_old_stray_of_the_only_replica_uses_no_offset_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_old_stray_of_another_name_uses_no_offset_again() {
+    let mut cluster = Cluster::start(2).await;
+    write_with_an_old_stray(&mut cluster, &[2]).await;
+    let disk = cluster.member(2).disk.path().to_owned();
+    let stray = |topic| disk.join(format!("{topic}-0.0123456789abcdef0123456789abcdef-stray"));
+    std::fs::rename(stray("t"), stray("copy")).unwrap();
+    lose_the_log(&mut cluster).await;
+    assert_eq!(cluster.produce_to_new_leader("t", "new", 100).await.unwrap(), 2);
+    assert!(cluster.strays(2).await.is_empty());
+    cluster.stop().await;
+}
+
+/// Broker 2 starts without the only log of `t`, which had one record, and has no space for a new one.
+async fn with_a_lost_log_on_a_full_disk() -> Cluster {
+    let mut cluster = Cluster::start(2).await;
+    for topic in ["t", "other"] {
+        cluster.create_topic_on(topic, &[2]).await;
+        cluster.produce_until_accepted(topic, "old", 100).await;
+    }
+    cluster.member(2).leave_free(0);
+    until("the disk is full", async || cluster.produce("other", "large", 100_000).await.is_err()).await;
+    cluster.stop_member(2).await;
+    std::fs::remove_dir_all(cluster.member(2).disk.path().join("t-0")).unwrap();
+    cluster.start_member(2).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_is_lost_on_a_full_disk_uses_no_offset_again() {
+    for restarts in 0..2 {
+        let mut cluster = with_a_lost_log_on_a_full_disk().await;
+        for _ in 0..restarts {
+            cluster.stop_member(2).await;
+            cluster.start_member(2).await;
+        }
+        cluster.member(2).enlarge();
+        cluster.produce_until_accepted("t", "new", 100).await;
+        assert_eq!(fetch(&cluster.client(2).await, "t", 1).await.high_watermark, 2, "{restarts} restarts");
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_topic_does_not_get_the_offsets_of_a_lost_log() {
+    let mut cluster = with_a_lost_log_on_a_full_disk().await;
+    cluster.delete_topic("t", 1).await;
+    cluster.member(2).enlarge();
+    cluster.produce_until_accepted("other", "online", 100).await;
+    cluster.create_topic_on("t", &[2]).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.high_watermark("t", 2).await, Some(1));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unclean_election_starts_it_empty_and_the_directory_is_forgotten() {
     let (mut cluster, _disks, [first, second]) = with_a_topic_on_each_disk().await;
     restart_with(&mut cluster, std::slice::from_ref(&first)).await;

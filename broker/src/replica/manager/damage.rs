@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::{MetadataImage, PartitionImage};
-use storage::{Damage, PartitionError, PartitionLog};
-use wire::ids::{BrokerId, DirectoryId, TopicIdPartition};
+use storage::{Damage, PartitionError};
+use wire::ids::{BrokerId, DirectoryId, TopicId, TopicIdPartition, TopicPartition};
 
 use super::ReplicaManager;
 use crate::replica::partition::Partition;
@@ -104,21 +104,20 @@ impl ReplicaManager {
         self.assign_directory(id, assigned, DirectoryId::LOST);
     }
 
-    /// Handles a replica whose partition directory was missing at start-up. If the replica could be elected, the
-    /// offsets that the checkpoint files list for it are marked as damaged, as far as its new or adopted `log`
-    /// lacks them. Otherwise it could become leader and reuse them.
-    pub(super) async fn note_lost_directory(&self, log: &PartitionLog, wanted: &PartitionImage) {
-        if self.keeps_lost_offsets(wanted)
-            && let Err(error) = self.logs.restore_lost_offsets(log).await
-        {
-            tracing::error!(partition = %log.topic_partition(), %error, "cannot record the loss of a partition's directory");
-        }
-    }
-
-    /// Whether the offsets of the replica's directory still apply, if it was missing at start-up.
-    pub(super) fn keeps_lost_offsets(&self, wanted: &PartitionImage) -> bool {
-        let may_lead = wanted.leader.is_none() || electable(wanted).any(|it| it == self.config.node_id);
-        may_lead && !*self.ready.borrow()
+    /// If the partition's directory was missing at start-up, its checkpointed offsets are needed for as long as this
+    /// replica could be elected. It would otherwise use them again.
+    pub(super) fn reconcile_lost_offsets(
+        &self,
+        name: &TopicPartition,
+        wanted: Option<(TopicId, &PartitionImage)>,
+    ) {
+        let may_lead =
+            |it: &PartitionImage| it.leader.is_none() || electable(it).any(|id| id == self.node_id());
+        let topic_id = match wanted {
+            Some((topic_id, partition)) if may_lead(partition) => Some(topic_id),
+            _ => None,
+        };
+        self.logs.keep_lost_offsets_for(name, topic_id);
     }
 }
 

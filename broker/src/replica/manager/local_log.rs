@@ -153,7 +153,7 @@ impl ReplicaManager {
         }
         let problem = if let Some(stray) = self.best_stray(name, self.own_strays(id, assigned)).await {
             // Its consumers would stop at deleted records, which no repair can supply.
-            if self.keeps_lost_offsets(wanted) && self.logs.precedes_lost_log(&stray, name).await {
+            if self.logs.precedes_lost_log(&stray, name).await {
                 tracing::warn!(partition = %name, path = %stray.path.display(), "not adopting a stray log that ends before the missing log's start");
                 return true;
             }

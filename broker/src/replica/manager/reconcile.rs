@@ -31,7 +31,7 @@ const STUCK_AFTER: Duration = Duration::from_millis(100);
 
 impl ReplicaManager {
     pub(super) fn reconcile_all(self: &Arc<Self>, image: &MetadataImage) {
-        self.logs.names().into_iter().for_each(|name| self.reconcile(name));
+        self.logs.names().into_iter().chain(self.logs.lost_logs()).for_each(|name| self.reconcile(name));
         self.reconcile_changed(&MetadataImage::default(), image);
     }
 
@@ -140,8 +140,9 @@ impl ReplicaManager {
         self.excess_replicas.forget(name);
         let image = Arc::clone(&self.metadata.borrow().image);
         let topic = image.topic(name.topic.as_str());
-        let wanted = topic.and_then(|topic| Some((topic.id, topic.partitions.get(&name.partition)?)));
+        let wanted = topic.and_then(|topic| Some((topic.id, &**topic.partitions.get(&name.partition)?)));
         let wanted = wanted.filter(|(_, partition)| partition.replicas.contains(&self.config.node_id));
+        self.reconcile_lost_offsets(name, wanted);
         let has_log = match self.reconcile_log(name, &image).await {
             Ok(has_log) => has_log,
             Err(error) => {
@@ -257,7 +258,10 @@ impl ReplicaManager {
             tracing::warn!(partition = %name, %error, "cannot write partition.metadata");
         }
         let is_replacement = self.note_replacement(&log, is_new, wanted).await;
-        self.note_lost_directory(&log, wanted).await;
+        if let Err(error) = self.logs.restore_lost_offsets(&log).await {
+            self.retry_offline(id, assigned, "record the loss of its directory", &error.into()).await;
+            return None;
+        }
         let mut partitions = self.partitions.write();
         let of_topic = partitions.entry(name.topic.clone()).or_default();
         let sibling = of_topic.values().find(|other| other.id().topic_id == id.topic_id);
@@ -303,6 +307,23 @@ impl ReplicaManager {
             tokio::time::sleep(RETRY_DELAY).await;
             self.reconcile(name.clone());
         }
+    }
+
+    /// Keeps a replica offline, and reconciles it again soon, because it has failed to do `step`.
+    pub(super) async fn retry_offline(
+        &self,
+        id: &TopicIdPartition,
+        assigned: Option<DirectoryId>,
+        step: &str,
+        error: &anyhow::Error,
+    ) {
+        let name = &id.topic_partition;
+        if assigned != Some(DirectoryId::LOST) {
+            tracing::error!(partition = %name, %error, "replica is offline until it can {step}");
+        }
+        self.report_offline(id, assigned);
+        tokio::time::sleep(RETRY_DELAY).await;
+        self.reconcile(name.clone());
     }
 
     /// Chooses the directory for a new log, normally the one that the metadata has `assigned` to it. If no directory

@@ -11,7 +11,6 @@ use wire::ids::{BrokerId, DirectoryId, Offset, TopicIdPartition, TopicName};
 
 use super::ReplicaManager;
 use super::damage::STORE_TIMEOUT;
-use super::reconcile::RETRY_DELAY;
 use crate::config::is_tiered;
 use crate::replica::partition::Partition;
 
@@ -71,7 +70,7 @@ impl ReplicaManager {
             self.continue_stale(partition, wanted, image).await
         };
         if let Err(error) = continued {
-            self.retry_offline(partition.id(), assigned, &error).await;
+            self.retry_offline(partition.id(), assigned, "continue after its remote records", &error).await;
             return false;
         }
 
@@ -188,21 +187,6 @@ impl ReplicaManager {
             return Ok(None);
         }
         Ok(tier.inspect(topic_id, index).await?.filter(|stored| stored.history.end > from))
-    }
-
-    async fn retry_offline(
-        &self,
-        id: &TopicIdPartition,
-        assigned: Option<DirectoryId>,
-        error: &anyhow::Error,
-    ) {
-        let name = &id.topic_partition;
-        if assigned != Some(DirectoryId::LOST) {
-            tracing::error!(partition = %name, %error, "replica is offline until it can continue after its remote records");
-        }
-        self.report_offline(id, assigned);
-        tokio::time::sleep(RETRY_DELAY).await;
-        self.reconcile(name.clone());
     }
 }
 

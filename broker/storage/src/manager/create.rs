@@ -140,6 +140,7 @@ impl LogManager {
             return Err(DirectoryUnavailable { path: dir, state: State::Offline, reason }.into());
         }
 
+        self.logs.vanished.unlist_unless_of(partition);
         let target = Arc::clone(&directory);
         let logs = Arc::clone(&self.logs);
         let create = move || {

@@ -108,8 +108,7 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
     }
 
     if !checkpointed.is_empty() {
-        // Mark the checkpoints for rewriting: they list deleted logs, whose offsets must not apply to new logs of
-        // the same name.
+        // They may list logs that have moved to another directory.
         directory.outdate_checkpoints();
     }
     loaded.vanished = checkpointed;

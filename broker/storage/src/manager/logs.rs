@@ -10,8 +10,8 @@ use super::load::Unopened;
 use super::scrubber::Scrubbing;
 use super::strays::Strays;
 use super::unopened::UnopenedLogs;
+use super::vanished::VanishedLogs;
 use crate::directory::LogDirectory;
-use crate::directory::checkpoint::Checkpointed;
 use crate::{LogConfig, PartitionLog};
 
 /// All logs of the broker, by partition.
@@ -20,8 +20,7 @@ pub(super) struct Logs {
     /// The logs that serve requests.
     pub(super) current: Table,
     pub(super) scrubbing: Scrubbing,
-    /// The checkpointed offsets of partitions that had no directory at start-up.
-    pub(super) vanished: Mutex<Checkpointed>,
+    pub(super) vanished: VanishedLogs,
     /// The future logs of moves between directories.
     pub(super) future: Table,
     /// Stray logs: present on disk, but not assigned to this broker in the cluster metadata.

@@ -26,6 +26,7 @@ mod stray_admin;
 mod strays;
 mod unopened;
 mod usage;
+mod vanished;
 
 use std::path::Path;
 use std::sync::Arc;

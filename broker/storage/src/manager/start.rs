@@ -126,11 +126,18 @@ impl LogManager {
         // Count the open logs of all directories before a worker can open more.
         for loaded in &mut loaded {
             duplicates.extend(logs.current.add(std::mem::take(&mut loaded.logs)));
+            loaded.unopened.drain(..).for_each(|log| logs.unopened().add(log));
+        }
+        for (directory, loaded) in directories.iter().zip(&mut loaded) {
+            for (name, offsets) in std::mem::take(&mut loaded.vanished) {
+                // A directory's checkpoint may still list a log that has moved to another.
+                if logs.current.get(&name).is_none() && logs.unopened_log(&name).is_none() {
+                    logs.vanished.add(name, offsets, directory);
+                }
+            }
         }
         for (directory, loaded) in directories.iter().zip(loaded) {
             logs.strays.refresh(directory);
-            loaded.unopened.into_iter().for_each(|log| logs.unopened().add(log));
-            logs.vanished.lock().extend(loaded.vanished);
             copies.extend(loaded.futures);
             let maintenance =
                 MaintenanceWorker::start(Arc::clone(directory), Arc::clone(&logs), Arc::clone(config));
@@ -138,11 +145,6 @@ impl LogManager {
             loaded.deleted.into_iter().for_each(|dir| maintenance.remove(dir, Duration::ZERO));
             maintenance_workers.push(maintenance);
         }
-
-        // A directory's checkpoint may still list a log that has moved to another.
-        logs.vanished
-            .lock()
-            .retain(|name, _| logs.current.get(name).is_none() && logs.unopened_log(name).is_none());
 
         for double in duplicates {
             let index = directories.iter().position(|directory| double.is_in(directory));
