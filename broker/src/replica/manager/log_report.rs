@@ -27,9 +27,7 @@ const REPEAT: Duration = Duration::from_secs(1);
 /// includes those that are about to adopt a stray, which may be an old or partial copy.
 fn missing(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     let own = image.partitions_of(me).filter(|(.., partition)| counted_on(partition).any(|it| it == me));
-    collect(own, me, |id, partition, assigned| {
-        logs.state(id, partition, assigned).filter(|state| *state == LogState::Missing)
-    })
+    collect(own, |id, partition| logs.state(id, partition).filter(|state| *state == LogState::Missing))
 }
 
 /// The replicas that have, or last had, every committed record.
@@ -39,11 +37,9 @@ fn counted_on(partition: &PartitionImage) -> impl Iterator<Item = BrokerId> {
 
 /// Builds the report to the controller of this broker's log ends for replicated partitions that have no leader.
 fn leaderless(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
-    collect(needing_reports(image, me), me, |id, partition, assigned| {
-        match logs.state(id, partition, assigned)? {
-            LogState::Missing => logs.resolve_missing(id, assigned),
-            state => Some(state),
-        }
+    collect(needing_reports(image, me), |id, partition| match logs.state(id, partition)? {
+        LogState::Missing => logs.resolve_missing(id, partition.directory_of(me)?),
+        state => Some(state),
     })
 }
 
@@ -56,13 +52,12 @@ fn needing_reports(image: &MetadataImage, me: BrokerId) -> impl Iterator<Item = 
 
 fn collect<'a>(
     partitions: impl Iterator<Item = Listed<'a>>,
-    me: BrokerId,
-    state: impl Fn(&TopicIdPartition, &PartitionImage, DirectoryId) -> Option<LogState>,
+    state: impl Fn(&TopicIdPartition, &PartitionImage) -> Option<LogState>,
 ) -> Vec<LogReport> {
     let report = |(topic, index, partition): Listed<'_>| {
         let topic_partition = TopicPartition { topic: topic.name.clone(), partition: index };
         let id = TopicIdPartition { topic_id: topic.id, topic_partition };
-        let state = state(&id, partition, partition.directory_of(me)?)?;
+        let state = state(&id, partition)?;
         Some(LogReport { topic: topic.id, partition: index, leader_epoch: partition.leader_epoch, state })
     };
     partitions.filter_map(report).collect()
@@ -107,12 +102,8 @@ impl<'a> StoredLogs<'a> {
     }
 
     /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
-    fn state(
-        &self,
-        id: &TopicIdPartition,
-        partition: &PartitionImage,
-        assigned: DirectoryId,
-    ) -> Option<LogState> {
+    fn state(&self, id: &TopicIdPartition, partition: &PartitionImage) -> Option<LogState> {
+        let assigned = partition.directory_of(self.manager.node_id())?;
         let name = &id.topic_partition;
         let replica = self.manager.get(name.topic.as_str(), name.partition);
         if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
