@@ -368,10 +368,13 @@ impl Leadership {
         self.isr.may_hold(replica)
     }
 
-    /// Whether the high watermark waits for a replica: it is in the maximal ISR, or about to be proposed for it.
+    /// Whether the high watermark waits for a follower: it is in the maximal ISR, or about to be proposed for it.
     pub(crate) fn waits_for(&self, replica: BrokerId) -> bool {
-        self.isr.may_hold(replica)
-            || self.followers.iter().any(|f| f.replica == replica && f.awaited_until.is_some())
+        self.awaited().any(|follower| follower.replica == replica)
+    }
+
+    fn awaited(&self) -> impl Iterator<Item = &Progress> {
+        self.followers.iter().filter(|f| self.isr.may_hold(f.replica) || f.awaited_until.is_some())
     }
 
     /// Whether enough replicas are in sync for `acks=all`.
@@ -476,7 +479,16 @@ impl Leadership {
         if !self.has_follower(replica) || !has_all || self.isr.committed().contains(&replica) {
             return None;
         }
-        self.isr.propose(self.epoch, now, |replica| epoch_of(followers, replica), |isr| isr.push(replica))
+        let change = self.isr.propose(
+            self.epoch,
+            now,
+            |replica| epoch_of(followers, replica),
+            |isr| isr.push(replica),
+        )?;
+        if let Some(follower) = self.followers.iter_mut().find(|f| f.replica == replica) {
+            follower.awaited_until = None;
+        }
+        Some(change)
     }
 
     fn shrink(&mut self, now: Instant, lag_max: Duration) -> Option<IsrChange> {
@@ -500,9 +512,7 @@ impl Leadership {
             return None;
         }
         let held = |f: &Progress| f.end.unwrap_or(Offset(0));
-        let counted =
-            self.followers.iter().filter(|f| self.isr.may_hold(f.replica) || f.awaited_until.is_some());
-        let committed = counted.map(held).fold(self.end, Offset::min);
+        let committed = self.awaited().map(held).fold(self.end, Offset::min);
         if committed <= self.high_watermark {
             return None;
         }

@@ -133,6 +133,35 @@ async fn the_high_watermark_waits_only_briefly_for_a_follower_that_stops_before_
     assert_eq!(role.transition(Event::Waited { now: now + JOIN_WAIT }).high_watermark, Some(Offset(4)));
 }
 
+#[tokio::test]
+async fn the_wait_for_a_follower_ends_when_the_controller_refuses_it() {
+    let now = Instant::now();
+    let mut role = Role::default();
+    role.transition(assigned(0, 1, 1, &[0], now));
+    for end in 1..=3 {
+        role.transition(Event::Appended { end: Offset(end), now });
+        assert_eq!(role.transition(fetched(1, end - 1, now)).propose.is_some(), end == 3);
+    }
+    let refused = role.transition(Event::IsrRefused { partition_epoch: 1, now });
+    assert_eq!(refused.high_watermark, Some(Offset(3)));
+}
+
+#[tokio::test]
+async fn a_follower_that_fetches_rarely_delays_no_commit_and_joins_between_writes() {
+    let mut now = Instant::now();
+    let mut role = Role::default();
+    role.transition(assigned(0, 1, 1, &[0], now));
+    for end in 1..=3 {
+        assert_eq!(
+            role.transition(Event::Appended { end: Offset(end), now }).high_watermark,
+            Some(Offset(end))
+        );
+        assert_eq!(role.transition(fetched(1, end - 1, now)), Outcome::default());
+        now += JOIN_WAIT + Duration::from_millis(1);
+    }
+    assert!(role.transition(fetched(1, 3, now)).propose.is_some());
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Append(i64),
