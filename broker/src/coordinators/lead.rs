@@ -181,6 +181,8 @@ async fn append<M: CoordinatorShard>(
         ResponseError::KafkaStorageError if replica.log().is_saturated() => AppendError::Unavailable,
         ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge => AppendError::TooLarge,
         ResponseError::InvalidProducerEpoch => AppendError::Fenced,
+        // `Fenced` would tell the sender that the transaction has ended. WriteTxnMarkers finds the cause in the log.
+        ResponseError::TransactionCoordinatorFenced => return Ok(Err(AppendError::NotLeader)),
         _ => AppendError::NotLeader,
     };
     // Record only the failures that reflect the coordinator's health. `TooLarge` and `Fenced` concern a single

@@ -7,11 +7,15 @@ use kafka_protocol::messages::{
     ListTransactionsRequest,
 };
 use wire::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
-use wire::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use wire::messages::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
 
 use super::support::{Producer, Setup, error, init, request, transactional};
-use crate::cluster::{fetch, until};
-use crate::one_node::{ask, text};
+use crate::cluster::{Cluster, fetch, until};
+use crate::one_node::{ask, locate, text};
+
+const OFFSETS: &str = "__consumer_offsets";
 
 async fn add(
     setup: &Setup,
@@ -129,18 +133,26 @@ async fn offsets_join_a_transaction_before_their_topic_exists() {
     setup.node.stop().await;
 }
 
-/// Gives `t` a marker that the coordinator has not sent, as if the coordinator were restored from an earlier time.
-async fn write_later_marker(setup: &Setup, (id, epoch): Producer, coordinator_epoch: i32) {
+fn abort_marker(topic: &str, (id, epoch): Producer, coordinator_epoch: i32) -> WriteTxnMarkersRequest {
     let marker = WritableTxnMarker {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(epoch),
         transaction_result: false,
-        topics: vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }],
+        topics: vec![WritableTxnMarkerTopic { name: topic.into(), partition_indexes: vec![0] }],
         coordinator_epoch: LeaderEpoch(coordinator_epoch),
         transaction_version: 0,
     };
-    let response = setup.client.call(WriteTxnMarkersRequest { markers: vec![marker] }).await.unwrap();
-    assert_eq!(response.markers[0].topics[0].partitions[0].error_code, 0);
+    WriteTxnMarkersRequest { markers: vec![marker] }
+}
+
+fn marker_code(response: &WriteTxnMarkersResponse) -> i16 {
+    response.markers[0].topics[0].partitions[0].error_code
+}
+
+/// Gives `t` a marker that the coordinator has not sent, as if the coordinator were restored from an earlier time.
+async fn write_later_marker(setup: &Setup, producer: Producer, coordinator_epoch: i32) {
+    let response = setup.client.call(abort_marker("t", producer, coordinator_epoch)).await.unwrap();
+    assert_eq!(marker_code(&response), 0);
 }
 
 #[tokio::test]
@@ -165,4 +177,45 @@ async fn a_commit_reaches_a_log_that_has_a_later_coordinator_epoch() {
     assert_eq!(error(setup.client.call(commit).await.unwrap().error_code), None);
     until("the commit is stable", async || fetch(&setup.client, "t", 0).await.last_stable_offset == 4).await;
     setup.node.stop().await;
+}
+
+#[tokio::test]
+async fn a_commit_reaches_group_offsets_that_have_a_later_coordinator_epoch() {
+    let setup = Setup::start_with(&[("offsets.topic.num.partitions", "1")]).await;
+    let (producer, client) = (setup.init("id").await, &setup.client);
+    locate(client, 0, "group").await;
+    ask(client, abort_marker(OFFSETS, producer, 100_000), marker_code).await;
+    let refused = client.call(abort_marker(OFFSETS, producer, 99_999)).await.unwrap();
+    assert_eq!(error(marker_code(&refused)), Some(TransactionCoordinatorFenced));
+
+    assert_eq!(error(client.call(add_offsets(producer)).await.unwrap().error_code), None);
+    assert_eq!(error(client.call(abort(producer).with_committed(true)).await.unwrap().error_code), None);
+    let list = ListTransactionsRequest::default().with_state_filters(vec![text("CompleteCommit")]);
+    ask(client, list, |response| response.transaction_states.is_empty().into()).await;
+    setup.node.stop().await;
+}
+
+/// Kafka's transaction coordinator never sends a marker again after a group coordinator's error.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_marker_for_group_offsets_gets_only_a_partitions_errors() {
+    let mut cluster = Cluster::start(2).await;
+    let write = async |cluster: &Cluster, broker| {
+        let response = cluster.client(broker).await.call(abort_marker(OFFSETS, (7, 0), 0)).await.unwrap();
+        error(marker_code(&response))
+    };
+    assert_eq!(write(&cluster, 1).await, Some(UnknownTopicOrPartition));
+    cluster.create_topic_on(OFFSETS, &[1, 2]).await;
+    cluster.configure((2, OFFSETS), "min.insync.replicas", "2").await;
+    until("the group coordinator has loaded", async || {
+        let error = write(&cluster, 1).await;
+        assert!(matches!(error, None | Some(UnknownTopicOrPartition | NotLeaderOrFollower)), "{error:?}");
+        error.is_none()
+    })
+    .await;
+    assert_eq!(write(&cluster, 2).await, Some(NotLeaderOrFollower));
+
+    cluster.stop_member(2).await;
+    until("the leader lacks its follower", async || write(&cluster, 1).await == Some(NotLeaderOrFollower))
+        .await;
+    cluster.stop().await;
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::group::Groups;
 use coordinator::journal::Producer;
 use kafka_protocol::ResponseError;
 use storage::Origin;
@@ -19,7 +20,7 @@ use crate::api::broker::Broker;
 use crate::coordinators::internal_topics::OFFSETS_TOPIC;
 use crate::join::join_all;
 use crate::network::RequestContext;
-use crate::replica::Acks;
+use crate::replica::{Acks, Partition};
 
 /// The time to wait for a marker to be committed. The coordinator retries after a timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,16 +71,12 @@ async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), R
     let End { producer, marker, is_of_next_epoch } = end;
     // Stop accepting this transaction's writes first: a write after the marker would leave a hanging transaction.
     broker.coordinators.end_admission(&to, producer.id).await;
-    if to.topic.as_str() == OFFSETS_TOPIC {
-        // Write through the group coordinator, which must see offset commits and markers in log order.
-        let step = |groups: &mut coordinator::group::Groups, reply, _| {
-            groups.write_end(producer, marker, is_of_next_epoch, reply);
-        };
-        let written = tokio::time::timeout(TIMEOUT, broker.coordinators.ask_groups_of(to.partition, step));
-        return written.await.map_err(|_| ResponseError::RequestTimedOut)?.flatten();
-    }
     let replica = broker.replicas.find(to.topic.as_str(), Uuid::nil(), to.partition);
     let replica = replica.map_err(|error| error.response_error())?;
+    if to.topic.as_str() == OFFSETS_TOPIC {
+        let written = tokio::time::timeout(TIMEOUT, write_to_groups(broker, &replica, end));
+        return written.await.map_err(|_| ResponseError::RequestTimedOut)?;
+    }
     let batch = BatchBuilder::marker(producer.id, producer.epoch, marker, storage::now_ms());
     let acks = Acks::All(Instant::now() + TIMEOUT);
     replica
@@ -87,4 +84,33 @@ async fn write_to(broker: &Broker, to: TopicPartition, end: End) -> Result<(), R
         .await
         .map_err(|error| error.response_error())?;
     Ok(())
+}
+
+/// Writes through the group coordinator, which must see offset commits and markers in log order.
+async fn write_to_groups(broker: &Broker, replica: &Partition, end: End) -> Result<(), ResponseError> {
+    use ResponseError::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+    let step = |groups: &mut Groups, reply, _| {
+        groups.write_end(end.producer, end.marker, end.is_of_next_epoch, reply)
+    };
+    match broker.coordinators.ask_groups_of(replica.name().partition, step).await.flatten() {
+        Err(NotCoordinator) if has_later_coordinator(replica, end).await => {
+            Err(ResponseError::TransactionCoordinatorFenced)
+        }
+        // After one of these errors, Kafka's transaction coordinator would never send the marker again.
+        Err(NotCoordinator | CoordinatorLoadInProgress | CoordinatorNotAvailable) => {
+            Err(ResponseError::NotLeaderOrFollower)
+        }
+        written => written,
+    }
+}
+
+/// Whether this replica leads, and has a marker for the producer from a later coordinator epoch.
+async fn has_later_coordinator(replica: &Partition, end: End) -> bool {
+    if replica.leading(|_| ()).is_none() {
+        return false;
+    }
+    let Ok(producers) = replica.log().active_producers().await else { return false };
+    producers
+        .iter()
+        .any(|(id, it)| *id == end.producer.id && it.coordinator_epoch > end.marker.coordinator_epoch)
 }
