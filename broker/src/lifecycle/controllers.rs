@@ -8,6 +8,7 @@ use tokio::sync::{Mutex, watch};
 use wire::client::{CallError, Client, ConnectError};
 use wire::ids::{BrokerId, LeaderEpoch};
 
+use super::forwarded_versions::ForwardedVersions;
 use crate::network::Connector;
 
 /// The connect and request timeout.
@@ -25,6 +26,7 @@ pub(crate) struct ActiveController {
     pub(crate) epoch: LeaderEpoch,
     /// The `host:port` of the controller's listener.
     pub(crate) address: Arc<str>,
+    pub(crate) versions: ForwardedVersions,
 }
 
 /// The reason why a request to the controller failed. Every variant is retriable.
@@ -145,6 +147,11 @@ impl Controllers {
             response = exchange => response,
             () = replaced => Err(ControllerError::Timeout(Arc::clone(address))),
         }
+    }
+
+    /// The versions of the active controller, if one is known.
+    pub(crate) fn forwarded_versions(&self) -> Option<ForwardedVersions> {
+        Some(self.active.borrow().as_ref()?.versions.clone())
     }
 
     /// Waits until no controller is known to be active.

@@ -21,6 +21,7 @@ use wire::client::{CallError, Client};
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::controllers::{ActiveController, ControllerError};
+use super::forwarded_versions::ForwardedVersions;
 use super::identity::Identity;
 use super::replay::{Position, Replay, ReplayError};
 use crate::network::Connector;
@@ -206,7 +207,7 @@ impl MetadataFetcher {
         if !is_same {
             return Err(FetchError::OtherHistory);
         }
-        self.announce(&partition, address);
+        self.announce(client, &partition, address);
         Ok(())
     }
 
@@ -236,7 +237,7 @@ impl MetadataFetcher {
             self.take(records.clone(), committed)?;
             *anchor = Anchor::last_in(records, from, committed).or(*anchor);
         }
-        self.announce(&partition, address);
+        self.announce(client, &partition, address);
         Ok(())
     }
 
@@ -250,9 +251,10 @@ impl MetadataFetcher {
     }
 
     /// Publishes the controller at `address` as the active one, so that heartbeats and other requests go to it.
-    fn announce(&self, partition: &PartitionData, address: &Arc<str>) {
+    fn announce(&self, client: &Client, partition: &PartitionData, address: &Arc<str>) {
         let id = BrokerId(partition.current_leader.leader_id.0);
-        let active = ActiveController { id, epoch: self.epoch, address: Arc::clone(address) };
+        let versions = ForwardedVersions::of(client);
+        let active = ActiveController { id, epoch: self.epoch, address: Arc::clone(address), versions };
         self.active.send_if_modified(|known| known.replace(active) != *known);
     }
 

@@ -5,6 +5,7 @@
 mod broker_connection;
 mod controllers;
 pub(crate) mod directory_ids;
+mod forwarded_versions;
 pub(crate) mod heartbeat;
 pub(crate) mod identity;
 mod metadata_fetcher;

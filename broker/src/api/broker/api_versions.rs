@@ -23,6 +23,9 @@ pub(super) async fn handle(
     if response.error_code == 0 && request.cluster_id.as_deref().is_some_and(is_other_node) {
         return refused(ResponseError::RebootstrapRequired);
     }
+    if let Some(versions) = broker.controllers.forwarded_versions() {
+        versions.limit(&mut response.api_keys);
+    }
     if !broker.telemetry.is_exporting() {
         response.api_keys.retain(|api| !telemetry::API_KEYS.contains(&api.api_key));
     }
