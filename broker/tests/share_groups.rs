@@ -240,7 +240,7 @@ async fn a_state_with_a_later_leader_epoch_than_the_metadata_does_not_fence_the_
     let read = ReadShareGroupStateRequest::default().with_group_id(text(GROUP)).with_topics(vec![topic]);
     ask(&client, read, |response| response.results[0].partitions[0].error_code).await;
 
-    member.retried = &[ResponseError::FencedLeaderEpoch, ResponseError::NotLeaderOrFollower];
+    member.retried = &[ResponseError::NotLeaderOrFollower];
     assert_eq!(member.await_records(1).await, [(0, 1)]);
     node.stop().await;
 }

@@ -92,7 +92,7 @@ impl SharePartition {
         {
             shares.replicas.report_epoch(replica.id(), summary.leader_epoch);
         }
-        let persisted = persisted?;
+        let persisted = persisted.map_err(for_member)?;
         let settings = shares.settings(&key.group_id);
         let start = match persisted.start {
             Some(start) => start,
@@ -280,7 +280,7 @@ impl SharePartition {
                         | ResponseError::InvalidRequest
                         | ResponseError::UnknownTopicOrPartition)
                 );
-                let _ = self.with(|deliveries| deliveries.written(written, shares.now()));
+                let _ = self.with(|deliveries| deliveries.written(written.map_err(for_member), shares.now()));
                 if is_over {
                     return self.close();
                 }
@@ -301,6 +301,20 @@ impl SharePartition {
                 () = tokio::time::sleep(pause) => {}
             }
         }
+    }
+}
+
+/// Translates the share coordinator's error as Kafka does. The Java consumer fails on one that it does not expect.
+const fn for_member(error: ResponseError) -> ResponseError {
+    match error {
+        ResponseError::FencedStateEpoch | ResponseError::FencedLeaderEpoch => {
+            ResponseError::NotLeaderOrFollower
+        }
+        ResponseError::NotCoordinator | ResponseError::CoordinatorLoadInProgress => {
+            ResponseError::CoordinatorNotAvailable
+        }
+        ResponseError::InvalidRequest => ResponseError::UnknownServerError,
+        error => error,
     }
 }
 
