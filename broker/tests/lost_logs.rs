@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use kafka_protocol::ResponseError;
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 
-use crate::cluster::{Cluster, fetch, until};
+use crate::cluster::{Cluster, fetch, fetch_at, fetch_request, until};
 use crate::disk_pressure::support::start_with_two_disks;
 use crate::requests::support::{batch, request};
 use crate::stray_logs::copy_log;
@@ -322,5 +323,19 @@ async fn the_partition_of_an_unlisted_directory_is_offline_while_its_disk_is_not
     cluster.start_member(1).await;
     cluster.produce_until_accepted("t", "new", 100).await;
     assert_eq!(cluster.read_all("t").await, ["old", "new"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_consumer_gets_an_error_that_it_knows_from_a_failed_disk() {
+    let (cluster, disks, _) = with_a_topic_on_each_disk().await;
+    let failed = Rule::new("failed", Effect::Errno(ErrorNumber(Errno::IO)));
+    disks[1].faults().add(failed.on([Operation::Write])).unwrap();
+    assert!(cluster.produce("t", "refused", 100).await.is_err());
+    let client = cluster.client(1).await;
+    let error = async |version| fetch_at(&client, fetch_request("t", 0), version).await.error_code;
+    until("the directory is offline", async || error(6).await == ResponseError::KafkaStorageError.code())
+        .await;
+    assert_eq!(error(5).await, ResponseError::NotLeaderOrFollower.code());
     cluster.stop().await;
 }

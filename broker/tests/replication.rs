@@ -1,6 +1,7 @@
 //! Replication: follower fetching, throttling, and failover from a dead broker.
 
-use crate::cluster::{Cluster, until};
+use crate::cluster::{Cluster, fetch_at, fetch_request, until};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::{FetchRequest, MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -210,4 +211,39 @@ async fn a_slow_follower_that_keeps_up_joins_the_isr_under_steady_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_that_the_high_watermark_waits_for_is_not_throttled() {
     move_to_a_slow_follower_under_steady_writes("1").await;
+}
+
+/// Kafka's followers discard a full fetch that omits a partition, and so stop for all their other partitions too.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_fetch_lists_a_throttled_partition_without_records() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.create_topic_on("t", &[1, 2]).await;
+    cluster.configure((2, "t"), "leader.replication.throttled.replicas", "*").await;
+    cluster.configure((4, "1"), "leader.replication.throttled.rate", "1").await;
+    cluster.stop_member(2).await;
+    cluster.produce_until_accepted("t", "first", 100_000).await;
+    let leader = cluster.client(1).await;
+    for session_epoch in [-1, 0] {
+        until("the quota is exhausted", async || {
+            let request = fetch_request("t", 0).with_replica_id(2.into()).with_session_epoch(session_epoch);
+            let response = fetch_at(&leader, request, 11).await;
+            assert_eq!((response.error_code, response.high_watermark), (0, 1));
+            response.records.unwrap().is_empty()
+        })
+        .await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_consumer_is_sent_away_from_a_follower() {
+    let cluster = Cluster::start(2).await;
+    cluster.create_topic_on("t", &[1, 2]).await;
+    cluster.produce_until_accepted("t", "first", 100).await;
+    let refused = ResponseError::NotLeaderOrFollower.code();
+    for (broker, version, expected) in [(1, 10, 0), (2, 10, refused), (2, 11, 0)] {
+        let response = fetch_at(&cluster.client(broker).await, fetch_request("t", 0), version).await;
+        assert_eq!(response.error_code, expected, "version {version} on broker {broker}");
+    }
+    cluster.stop().await;
 }

@@ -427,16 +427,22 @@ impl Member {
 }
 
 pub(crate) async fn fetch(client: &Client, topic: &str, from: i64) -> PartitionData {
+    fetch_at(client, fetch_request(topic, from), 11).await
+}
+
+pub(crate) async fn fetch_at(client: &Client, request: FetchRequest, version: i16) -> PartitionData {
+    let mut response = client.call_at(request, version).await.unwrap();
+    response.responses.pop().expect("the response has the topic").partitions.remove(0)
+}
+
+pub(crate) fn fetch_request(topic: &str, from: i64) -> FetchRequest {
     let wanted = FetchPartition::default()
         .with_fetch_offset(from)
         .with_partition_max_bytes(16 << 20)
         .with_current_leader_epoch(-1)
         .with_last_fetched_epoch(-1);
     let wanted = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![wanted]);
-    let request =
-        FetchRequest::default().with_max_bytes(16 << 20).with_session_epoch(-1).with_topics(vec![wanted]);
-    let mut response = client.call_at(request, 11).await.unwrap();
-    response.responses.remove(0).partitions.remove(0)
+    FetchRequest::default().with_max_bytes(16 << 20).with_session_epoch(-1).with_topics(vec![wanted])
 }
 
 fn topic_name(name: &str) -> TopicName {

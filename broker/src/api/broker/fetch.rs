@@ -22,6 +22,10 @@ use crate::quotas::Quota;
 use crate::replica::DEBUGGING_REPLICA;
 use crate::replica::fetch::{Fetch, Follower, Reader, Responses, Wanted};
 
+/// The first version whose clients all know KAFKA_STORAGE_ERROR.
+const WITH_STORAGE_ERROR: i16 = 6;
+/// The first version whose consumers can read from a follower (KIP-392). Others reset their offset if it lags.
+const FROM_FOLLOWERS: i16 = 11;
 /// The first version that names topics by id.
 const BY_TOPIC_ID: i16 = 13;
 /// The first version that names a partition's new leader (KIP-951).
@@ -33,8 +37,10 @@ pub(super) async fn handle(
     request: FetchRequest,
 ) -> Answer<FetchResponse> {
     let now = Instant::now();
+    let reader = reader(&request);
     let mut fetch = Fetch {
-        reader: reader(&request),
+        reader,
+        is_leader_only: matches!(reader, Reader::Follower(_)) || context.api_version < FROM_FOLLOWERS,
         deadline: now + Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or_default()),
         bytes_min: usize::try_from(request.min_bytes).unwrap_or_default(),
         bytes_max: usize::try_from(request.max_bytes.min(broker.config.fetch_max_bytes)).unwrap_or_default(),
@@ -52,7 +58,9 @@ pub(super) async fn handle(
         // If the client is over its quota, answer a full fetch with the throttle time and no records. Throttling only
         // delays the next request on the same connection, so a client could otherwise bypass it by reconnecting. An
         // incremental fetch has already been delayed on its connection, and is served.
-        if let (throttle_time_ms @ 1.., ..=0) = (context.throttle.time_ms(), request.session_epoch) {
+        let throttle_time_ms = context.throttle.time_ms();
+        let is_full_fetch = request.session_epoch <= 0;
+        if throttle_time_ms > 0 && is_full_fetch {
             return FetchResponse::default().with_throttle_time_ms(throttle_time_ms).into();
         }
         fetch.bytes_max = fetch.bytes_max.min(account.per_second() as usize);
@@ -72,6 +80,9 @@ pub(super) async fn handle(
         let mut responses = fetch.run(&broker.replicas, &session.wanted).await;
         responses.extend(refused);
         broker.fetch_sessions.responses(&session, &mut responses);
+        if context.api_version < WITH_STORAGE_ERROR {
+            replace_storage_errors(&mut responses);
+        }
 
         let leaders = name_leaders(&broker, context.api_version, &mut responses);
         let (topics, records) = by_topic(responses);
@@ -134,6 +145,15 @@ fn follow(
         Frame::spliced::<FetchRequest>(&context, &response, records)
     };
     Answer::Encoded(Reply::Later(frame.boxed()))
+}
+
+/// Gives an old client an error that it retries.
+fn replace_storage_errors(responses: &mut Responses) {
+    for (_, response, _) in responses {
+        if response.error_code == ResponseError::KafkaStorageError.code() {
+            response.error_code = ResponseError::NotLeaderOrFollower.code();
+        }
+    }
 }
 
 /// Adds the current leader to each partition with a leadership error (KIP-951). Returns those leaders.

@@ -248,9 +248,6 @@ impl State {
         let mut total = 0;
         for slot in &self.pending {
             let Some(wanted) = self.wanted.get_mut(slot) else { continue };
-            if wanted.is_throttled(replicas, follower) {
-                continue;
-            }
             let (response, records) = wanted.read(replicas, fetch, total).await.unwrap_or_else(refused);
             total += records.size_bytes();
             let last_sent = Some((response.high_watermark, response.log_start_offset));
@@ -324,15 +321,6 @@ impl Wanted {
             let has_start = start < Offset(0) || start >= partition.log().start_offset();
             partition.fetched(follower.id, follower.epoch, (start, from), eligible && has_start);
         }
-    }
-
-    /// Whether the leader's replication quota is exhausted (KIP-73), and producers do not wait for the follower.
-    fn is_throttled(&self, replicas: &ReplicaManager, follower: Follower) -> bool {
-        self.replica.as_ref().is_some_and(|Watched { partition, .. }| {
-            partition.throttled().as_leader()
-                && replicas.throttles().leader.closed_until(Instant::now()).is_some()
-                && partition.leading(|leader| leader.waits_for(follower.id)) != Some(true)
-        })
     }
 
     async fn read(

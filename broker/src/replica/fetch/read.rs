@@ -49,6 +49,8 @@ pub(crate) struct Fetch {
     pub(crate) rack: String,
     /// Whether the request names topics by id.
     pub(crate) uses_topic_ids: bool,
+    /// Whether only a partition's leader may serve it.
+    pub(crate) is_leader_only: bool,
     /// The memory of the records that it has read.
     pub(crate) memory: ReadMemory,
 }
@@ -250,7 +252,7 @@ impl Fetch {
         let from_follower = matches!(self.reader, Reader::Follower(..));
         if self.reader != Reader::Debugging {
             partition
-                .check_epoch(known_epoch(requested), from_follower)
+                .check_epoch(known_epoch(requested), self.is_leader_only)
                 .map_err(|error| error.response_error())?;
         }
         self.check_reader(partition, requested)?;
@@ -285,7 +287,7 @@ impl Fetch {
         let bytes_max = partition_bytes_max(requested).min(self.bytes_max.saturating_sub(total));
         // Return no records if there are none to read or the response is full. An empty response never counts as
         // full: its first batch is sent regardless of size, so that the reader makes progress (KIP-74).
-        if from >= upto || (bytes_max == 0 && total > 0) {
+        if from >= upto || (bytes_max == 0 && total > 0) || self.is_throttled(replicas, partition) {
             return Ok((response, StoredRecords::default()));
         }
         let found = self.find_within_memory(partition, from..upto, bytes_max, total == 0).await?;
@@ -311,6 +313,15 @@ impl Fetch {
         });
         let placeholder = placeholder(records.size_bytes()).ok_or(ResponseError::MessageTooLarge)?;
         Ok((response.with_records(Some(placeholder)).with_aborted_transactions(aborted), records))
+    }
+
+    /// Whether the leader's replication quota is exhausted (KIP-73), and producers do not wait for the follower. The
+    /// partition still needs its response: Kafka's followers discard a full fetch that omits one.
+    fn is_throttled(&self, replicas: &ReplicaManager, partition: &Partition) -> bool {
+        let Reader::Follower(follower) = self.reader else { return false };
+        partition.throttled().as_leader()
+            && replicas.throttles().leader.closed_until(Instant::now()).is_some()
+            && partition.leading(|leader| leader.waits_for(follower.id)) != Some(true)
     }
 
     /// Like [`find`](Self::find), but reads less while the memory for responses is short, or nothing if the response
