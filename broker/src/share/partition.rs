@@ -280,7 +280,12 @@ impl SharePartition {
                         | ResponseError::InvalidRequest
                         | ResponseError::UnknownTopicOrPartition)
                 );
-                let _ = self.with(|deliveries| deliveries.written(written.map_err(for_member), shares.now()));
+                let written = written.map_err(|error| match error {
+                    // As after a change of leader, the next fetch loads the state again.
+                    ResponseError::InvalidRequest => ResponseError::NotLeaderOrFollower,
+                    error => for_member(error),
+                });
+                let _ = self.with(|deliveries| deliveries.written(written, shares.now()));
                 if is_over {
                     return self.close();
                 }

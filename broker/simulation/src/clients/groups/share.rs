@@ -42,7 +42,7 @@ pub(super) async fn consume(session: &mut Session, member: &Member, index: i32) 
     let response = session.call(node, request, 1..=2, 200).await?.0;
     let fetched = response.responses.first().and_then(|topic| topic.partitions.first());
     // As in Kafka, a share partition whose state is lost waits for an operator to choose its offset.
-    let lacks_state = fetched.is_some_and(|it| it.error_code == ResponseError::InvalidRequest.code());
+    let lacks_state = fetched.is_some_and(|it| it.error_code == ResponseError::UnknownServerError.code());
     if lacks_state && world.health.borrow().may_lack_share_state {
         return Some(());
     }
