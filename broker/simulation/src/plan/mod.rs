@@ -234,6 +234,11 @@ pub(crate) enum Fault {
     },
     /// Restarts from the node's snapshot of its log directories.
     RestoreNode,
+    /// Copies one log. After the fault's time, the node restarts with only that copy, in the log's place or as a stray.
+    RestoreLog {
+        place: Place,
+        is_stray: bool,
+    },
     /// Changes a file of a stopped node.
     Damage(Place, Damage),
     /// Deletes a log's files under the running broker. The operator then restores them.

@@ -74,6 +74,10 @@ const KINDS: &[(u64, Draw)] = &[
             operation(Operation::Snapshot(Target::All))
         }
     }),
+    (15, |it| {
+        let fault = Fault::RestoreLog { place: it.place, is_stray: it.random.percent(50) };
+        Some(Event::Fault(fault, it.replica(), it.random.magnitude(1000, 90_000)))
+    }),
     (25, |it| {
         let damage = [
             Damage::ChangeByte,

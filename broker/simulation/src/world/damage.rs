@@ -23,6 +23,9 @@ impl World {
                 Fault::ReplaceDisk { disk } => self.replace_disk(node, &mount(disk)?, duration_ms).await,
                 Fault::DropDirectory { disk } => self.drop_directory(node, &mount(disk)?, duration_ms).await,
                 Fault::RestoreNode => self.restore_node(node, duration_ms).await,
+                Fault::RestoreLog { place, is_stray } => {
+                    self.restore_log(node, place, is_stray, duration_ms).await
+                }
                 Fault::Damage(place, damage) => self.damage(node, place, damage).await,
                 Fault::DeleteFiles(place) => self.delete_files(node, place, duration_ms).await,
                 _ => unreachable!("{fault:?} loses no data"),
@@ -70,17 +73,54 @@ impl World {
             return None;
         }
         let _hold = self.stop(node).await;
-        self.note_loss(node, true);
-        self.health.borrow_mut().may_have_strays = true;
-        for topic in 0..self.plan.topics.len() {
-            self.note_lag(topic, (clock::now_ms() + duration_ms - taken_ms) as i64 + 30_000);
-        }
+        self.note_restore(node, clock::now_ms() + duration_ms - taken_ms);
         for (mount, snapshot) in disks.into_iter().filter(|(mount, _)| mounts.contains(mount)) {
             let disk = self.disk(node, &mount);
             os::with(|kernel| kernel.disks[disk] = snapshot);
         }
         clock::sleep(duration_ms).await;
         Some(())
+    }
+
+    async fn restore_log(
+        &'static self,
+        node: NodeId,
+        place: Place,
+        is_stray: bool,
+        age_ms: u64,
+    ) -> Option<()> {
+        let (topic, partition) = self.locate(place)?;
+        let (disk, path) = self.find_log(node, &topic, partition)?;
+        let (taken_ms, snapshot) = (clock::now_ms(), os::with(|kernel| kernel.disks[disk].snapshot()));
+        clock::sleep(age_ms).await;
+
+        let _hold = self.stop(node).await;
+        let (disk, _) = self.find_log(node, &topic, partition)?;
+        self.note_restore(node, clock::now_ms() - taken_ms);
+        let target = if is_stray {
+            format!("{DATA}/{topic:.200}-{partition}.{taken_ms:032x}-stray")
+        } else {
+            path.clone()
+        };
+        os::with(|kernel| {
+            // On a full disk, the log stays as it is.
+            let mut restored = kernel.disks[disk].clone();
+            apply(&mut restored, &path, Damage::RemoveLog, &mut kernel.random)?;
+            copy_log(&snapshot, &path, &mut restored, &target).ok()?;
+            kernel.disks[disk] = restored;
+            Some(())
+        })?;
+        tracing::info!("restored {target} of node {node}");
+        Some(())
+    }
+
+    /// Notes that a node starts with logs that are `age_ms` old.
+    fn note_restore(&self, node: NodeId, age_ms: u64) {
+        self.note_loss(node, true);
+        self.health.borrow_mut().may_have_strays = true;
+        for topic in 0..self.plan.topics.len() {
+            self.note_lag(topic, age_ms as i64 + 30_000);
+        }
     }
 
     /// The disk of the node's log of a partition, and the log's path there.
@@ -143,6 +183,20 @@ impl World {
         }
         Some(())
     }
+}
+
+fn copy_log(source: &Disk, from: &str, target: &mut Disk, to: &str) -> os::Result<()> {
+    let log = source.find(from)?;
+    let directory = target.create(target.resolve(ROOT, to)?, true, source.inode(log).modified_ms)?;
+    for (name, file) in source.entries(log)? {
+        let file = source.inode(*file);
+        let copy = target.create((directory, name), file.entries.is_some(), file.modified_ms)?;
+        if target.write(copy, 0, &file.content.to_vec(), file.modified_ms)? < file.content.length() {
+            return Err(libc::ENOSPC);
+        }
+    }
+    target.sync_all();
+    Ok(())
 }
 
 /// Damages the log at `path`, and returns the name of what it has changed.
