@@ -38,7 +38,8 @@ pub(super) const ASIDE: &str = ".aside";
 
 /// Whether a file of this name shows that its directory is a Kafka log.
 pub(crate) fn is_log_file(name: &str) -> bool {
-    let name = [DELETED, CLEANED, SWAP].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
+    let name =
+        [DELETED, CLEANED, SWAP, PARTIAL].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
     [EPOCHS, PARTITION_METADATA].contains(&name) || Kind::parse(name).is_some()
 }
 
