@@ -1,4 +1,4 @@
-//! A partition whose only log is in a directory that has left `log.dirs`, or is not mounted, does not start again at offset 0.
+//! A partition whose log is deleted, or in a directory that has left `log.dirs` or is not mounted, does not start again at offset 0.
 
 use std::path::{Path, PathBuf};
 
@@ -97,9 +97,7 @@ async fn write_with_an_old_stray(cluster: &mut Cluster, replicas: &[i32]) {
 
 /// Restarts broker 2 without its log, and waits until it has one again.
 async fn lose_the_log(cluster: &mut Cluster) {
-    let log = cluster.member(2).disk.path().join("t-0");
-    cluster.stop_member(2).await;
-    std::fs::remove_dir_all(&log).unwrap();
+    let log = stop_without_the_log(cluster, 2).await.join("t-0");
     cluster.start_member(2).await;
     until("there is a log", async || log.exists()).await;
 }
@@ -177,25 +175,108 @@ async fn an_old_stray_of_another_name_uses_no_offset_again() {
     cluster.stop().await;
 }
 
-/// Broker 2 starts without the only log of `t`, which had one record, and has no space for a new one.
-async fn with_a_lost_log_on_a_full_disk() -> Cluster {
-    let mut cluster = Cluster::start(2).await;
-    for topic in ["t", "other"] {
-        cluster.create_topic_on(topic, &[2]).await;
-        cluster.produce_until_accepted(topic, "old", 100).await;
-    }
-    cluster.member(2).leave_free(0);
+/// Restarts `broker` without its log of `t`, and with no space for a new one.
+async fn lose_the_log_on_a_full_disk(cluster: &mut Cluster, broker: i32) {
+    cluster.create_topic_on("other", &[broker]).await;
+    cluster.produce_until_accepted("other", "old", 100).await;
+    cluster.member(broker).leave_free(0);
     until("the disk is full", async || cluster.produce("other", "large", 100_000).await.is_err()).await;
-    cluster.stop_member(2).await;
-    std::fs::remove_dir_all(cluster.member(2).disk.path().join("t-0")).unwrap();
-    cluster.start_member(2).await;
+    stop_without_the_log(cluster, broker).await;
+    cluster.start_member(broker).await;
+}
+
+/// Returns the broker's log directory.
+async fn stop_without_the_log(cluster: &mut Cluster, broker: i32) -> PathBuf {
+    cluster.stop_member(broker).await;
+    let disk = cluster.member(broker).disk.path().to_owned();
+    std::fs::remove_dir_all(disk.join("t-0")).unwrap();
+    disk
+}
+
+async fn with_one_record_on(replicas: &[i32]) -> Cluster {
+    let cluster = Cluster::start(*replicas.iter().max().unwrap()).await;
+    cluster.create_topic_on("t", replicas).await;
+    cluster.produce_until_accepted("t", "old", 100).await;
     cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_was_never_synced_is_lost_unless_a_power_loss_explains_it() {
+    for (keeps_directory, next_offset) in [(false, 1), (true, 0)] {
+        let mut cluster = with_one_record_on(&[2]).await;
+        let disk = stop_without_the_log(&mut cluster, 2).await;
+        std::fs::write(disk.join("recovery-point-offset-checkpoint"), "0\n1\nt 0 0\n").unwrap();
+        std::fs::remove_file(disk.join(".kafka_cleanshutdown")).unwrap();
+        if keeps_directory {
+            std::fs::create_dir(disk.join("t-0")).unwrap();
+        }
+        cluster.start_member(2).await;
+        assert_eq!(cluster.produce_to_new_leader("t", "new", 100).await.unwrap(), next_offset);
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_restore_leaves_a_log_that_opens() {
+    let mut cluster = with_one_record_on(&[2]).await;
+    let segment = cluster.member(2).disk.path().join("t-0/00000000000000000000.log");
+    let records = std::fs::read(&segment).unwrap();
+    let disk = stop_without_the_log(&mut cluster, 2).await;
+    std::fs::create_dir(disk.join("t-0")).unwrap();
+    std::fs::write(segment.with_extension("log.restored.tmp"), records).unwrap();
+    cluster.start_member(2).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "new"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_replica_does_not_win_recovery_over_a_lost_log_on_a_full_disk() {
+    let mut cluster = with_one_record_on(&[2, 3]).await;
+    stop_without_the_log(&mut cluster, 3).await;
+    cluster.produce_until_accepted("t", "alone", 100).await;
+    lose_the_log_on_a_full_disk(&mut cluster, 2).await;
+    cluster.start_member(3).await;
+    // Both report their logs meanwhile.
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    assert!(cluster.produce("t", "early", 100).await.is_err());
+    cluster.member(2).enlarge();
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(fetch(&cluster.client(2).await, "t", 2).await.high_watermark, 3);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_checkpoint_of_an_earlier_topic_deletes_no_record() {
+    // Kafka's controllers forget deletions.
+    for (is_deletion_known, end) in [(true, 1), (false, 2)] {
+        let mut cluster = with_one_record_on(&[2, 3]).await;
+        let disk = stop_without_the_log(&mut cluster, 2).await;
+        std::fs::write(disk.join("log-start-offset-checkpoint"), "0\n1\nt 0 1\n").unwrap();
+        std::fs::write(disk.join("recovery-point-offset-checkpoint"), format!("0\n1\nt 0 {end}\n")).unwrap();
+        if is_deletion_known {
+            cluster.delete_topic("t", 1).await;
+            cluster.create_topic_on("t", &[2, 3]).await;
+            until("the new topic is served", async || cluster.high_watermark("t", 3).await == Some(0)).await;
+            cluster.produce_until_accepted("t", "old", 100).await;
+        }
+        cluster.produce_until_accepted("t", "new", 100).await;
+        cluster.stop_member(3).await;
+        cluster.start_member(2).await;
+        cluster.start_member(3).await;
+        cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+        assert_eq!(cluster.log_start("t", 2).await, Some(0), "known: {is_deletion_known}");
+        cluster.stop_member(3).await;
+        assert_eq!(cluster.read_all("t").await, ["old", "new"]);
+        cluster.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_is_lost_on_a_full_disk_uses_no_offset_again() {
     for restarts in 0..2 {
-        let mut cluster = with_a_lost_log_on_a_full_disk().await;
+        let mut cluster = with_one_record_on(&[2]).await;
+        lose_the_log_on_a_full_disk(&mut cluster, 2).await;
         for _ in 0..restarts {
             cluster.stop_member(2).await;
             cluster.start_member(2).await;
@@ -209,7 +290,8 @@ async fn a_log_that_is_lost_on_a_full_disk_uses_no_offset_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_topic_does_not_get_the_offsets_of_a_lost_log() {
-    let mut cluster = with_a_lost_log_on_a_full_disk().await;
+    let mut cluster = with_one_record_on(&[2]).await;
+    lose_the_log_on_a_full_disk(&mut cluster, 2).await;
     cluster.delete_topic("t", 1).await;
     cluster.member(2).enlarge();
     cluster.produce_until_accepted("other", "online", 100).await;

@@ -110,11 +110,20 @@ impl ReplicaManager {
         &self,
         name: &TopicPartition,
         wanted: Option<(TopicId, &PartitionImage)>,
+        image: &MetadataImage,
     ) {
+        if self.logs.lost_end(name).is_none() {
+            return;
+        }
+        // A checkpoint has no topic id, and other replicas can begin a new topic while this broker is down.
+        let may_be_of_earlier_topic =
+            |it: &PartitionImage| it.replicas.len() > 1 && image.removals().was_deleted(&name.topic);
         let may_lead =
             |it: &PartitionImage| it.leader.is_none() || electable(it).any(|id| id == self.node_id());
         let topic_id = match wanted {
-            Some((topic_id, partition)) if may_lead(partition) => Some(topic_id),
+            Some((topic_id, partition)) if may_lead(partition) && !may_be_of_earlier_topic(partition) => {
+                Some(topic_id)
+            }
             _ => None,
         };
         self.logs.keep_lost_offsets_for(name, topic_id);

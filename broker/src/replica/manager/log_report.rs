@@ -38,7 +38,7 @@ fn counted_on(partition: &PartitionImage) -> impl Iterator<Item = BrokerId> {
 /// Builds the report to the controller of this broker's log ends for replicated partitions that have no leader.
 fn leaderless(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     collect(needing_reports(image, me), |id, partition| match logs.state(id, partition)? {
-        LogState::Missing => logs.resolve_missing(id, partition.directory_of(me)?),
+        LogState::Missing => logs.resolve_missing(id, partition),
         state => Some(state),
     })
 }
@@ -119,11 +119,15 @@ impl<'a> StoredLogs<'a> {
         })
     }
 
-    /// The end with which a log takes part in unclean recovery. Offsets that it has lost at its end count, so that they
-    /// are not used again, unless only other replicas can say which were committed.
+    /// Whether the offsets that this replica has lost at its end count in unclean recovery. They do unless only other
+    /// replicas can say which were committed.
+    fn counts_lost_offsets(&self, partition: &PartitionImage) -> bool {
+        counted_on(partition).next().is_none() || counted_on(partition).any(|it| it == self.manager.node_id())
+    }
+
+    /// The end with which a log takes part in unclean recovery.
     fn reported_end(&self, log: &PartitionLog, partition: &PartitionImage) -> LogEnd {
-        let me = self.manager.node_id();
-        if counted_on(partition).next().is_none() || counted_on(partition).any(|it| it == me) {
+        if self.counts_lost_offsets(partition) {
             return log_end(log);
         }
         let mut end = log.end_offset();
@@ -144,9 +148,9 @@ impl<'a> StoredLogs<'a> {
     }
 
     /// The state to report for a leaderless partition whose log is missing; `None` while it may still be recovered.
-    fn resolve_missing(&self, id: &TopicIdPartition, assigned: DirectoryId) -> Option<LogState> {
+    fn resolve_missing(&self, id: &TopicIdPartition, partition: &PartitionImage) -> Option<LogState> {
         let name = &id.topic_partition;
-        if self.may_be_stray(id, assigned) {
+        if self.may_be_stray(id, partition.directory_of(self.manager.node_id())?) {
             return Some(LogState::Unreadable);
         }
         // Wait for a pending reconciliation, which may still recover the log by repairing its topic id or adopting
@@ -157,16 +161,18 @@ impl<'a> StoredLogs<'a> {
         let may_hold_records = |stray: &Stray| {
             stray.partition == *name && stray.has_records && stray.topic_id.is_none_or(|it| it == id.topic_id)
         };
-        let image = Arc::clone(&self.manager.metadata.borrow().image);
-        if image
-            .partition(id.topic_id, name.partition)
-            .is_some_and(|it| self.manager.may_be_in_removed_directory(it))
+        let logs = &self.manager.logs;
+        if self.manager.may_be_in_removed_directory(partition)
+            || !logs.strays(may_hold_records).is_empty()
+            || logs.get(name).is_some()
         {
             return Some(LogState::Unreadable);
         }
-        let is_gone =
-            self.manager.logs.strays(may_hold_records).is_empty() && self.manager.logs.get(name).is_none();
-        Some(if is_gone { LogState::Open(LogEnd::EMPTY) } else { LogState::Unreadable })
+        // On a full disk, report the end that the new log will have.
+        Some(LogState::Open(match logs.lost_end(name) {
+            Some(offset) if self.counts_lost_offsets(partition) => LogEnd { offset, ..LogEnd::EMPTY },
+            _ => LogEnd::EMPTY,
+        }))
     }
 }
 

@@ -142,7 +142,7 @@ impl ReplicaManager {
         let topic = image.topic(name.topic.as_str());
         let wanted = topic.and_then(|topic| Some((topic.id, &**topic.partitions.get(&name.partition)?)));
         let wanted = wanted.filter(|(_, partition)| partition.replicas.contains(&self.config.node_id));
-        self.reconcile_lost_offsets(name, wanted);
+        self.reconcile_lost_offsets(name, wanted, &image);
         let has_log = match self.reconcile_log(name, &image).await {
             Ok(has_log) => has_log,
             Err(error) => {

@@ -45,10 +45,10 @@ pub fn check(path: &Path, report: &mut CheckReport) -> Result<(), FileError> {
     if is_partition {
         return Ok(());
     }
-    for (partition, offsets) in checkpointed.into_iter().filter(|(_, it)| it.recovery_point > it.start) {
+    for (partition, offsets) in checkpointed.into_iter().filter(|(_, it)| !it.used().is_empty()) {
         let mut finding =
             Finding::new(path.join(partition.to_string()), "the partition's directory is missing");
-        finding.offsets = Some(offsets.start..offsets.recovery_point);
+        finding.offsets = Some(offsets.used());
         report.damage.push(finding);
     }
     check_identity(path, report.partitions > partitions_before, report)

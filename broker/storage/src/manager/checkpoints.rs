@@ -15,12 +15,17 @@ pub(super) fn write(directory: &Arc<LogDirectory>, logs: &Logs) -> Result<(), Di
 /// Collects the offsets to checkpoint for all logs in `directory`. Logs that could not be opened because the disk was
 /// full are included, so that their checkpoint entries are not lost.
 pub(super) fn offsets(directory: &Arc<LogDirectory>, logs: &Logs) -> Checkpointed {
-    let mut offsets = logs.vanished.listed_in(directory);
+    let lost = logs.vanished.listed_in(directory);
+    let mut offsets = lost.clone();
     // List unopened logs before open ones. A log that is being opened moves from the first list to the second, so the
     // opposite order could miss it in both.
     offsets.extend(logs.unopened_in(directory).into_iter().map(|log| (log.partition, log.last_stop.offsets)));
     for log in [&logs.future, &logs.current].into_iter().flat_map(|logs| logs.within(directory)) {
-        offsets.insert(log.topic_partition().clone(), log.place().reader().offsets());
+        let name = log.topic_partition();
+        let awaits_lost_offsets = lost.contains_key(name) && log.size_bytes() == 0;
+        if !awaits_lost_offsets {
+            offsets.insert(name.clone(), log.place().reader().offsets());
+        }
     }
     offsets
 }

@@ -21,6 +21,12 @@ impl LogManager {
         self.logs.vanished.names()
     }
 
+    /// The end offset that one of the [lost logs](Self::lost_logs) is known to have reached.
+    #[must_use]
+    pub fn lost_end(&self, partition: &TopicPartition) -> Option<Offset> {
+        Some(self.logs.vanished.get(partition)?.used().end)
+    }
+
     /// Says which topic needs the offsets of one of the [lost logs](Self::lost_logs). They are forgotten if none does,
     /// or if an earlier call has named another.
     pub fn keep_lost_offsets_for(&self, partition: &TopicPartition, topic_id: Option<TopicId>) {
@@ -44,7 +50,7 @@ impl LogManager {
     /// When the damaged range cannot be persisted. The call can then be repeated.
     pub async fn restore_lost_offsets(&self, log: &PartitionLog) -> Result<(), PartitionError> {
         let Some(offsets) = self.logs.vanished.get(log.topic_partition()) else { return Ok(()) };
-        log.declare_lost(offsets.start..offsets.recovery_point).await?;
+        log.declare_lost(offsets.used()).await?;
         self.logs.vanished.forget(log.topic_partition());
         Ok(())
     }

@@ -95,10 +95,12 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
         let offsets = checkpointed.remove(&partition).unwrap_or_default();
         Unopened::new(partition, Arc::clone(directory), dir, LastStop { clean, offsets })
     };
+    let mut without_files = Vec::new();
     for dir in dirs(path)? {
         match DirectoryKind::of(&dir) {
             DirectoryKind::Future(partition) => loaded.futures.push(found(partition, dir)),
-            DirectoryKind::Log(_) if !is_log(&dir)? => {
+            DirectoryKind::Log(partition) if !is_log(&dir)? => {
+                without_files.push(partition);
                 tracing::warn!(path = %dir.display(), "ignoring a directory without readable log files");
             }
             DirectoryKind::Log(partition) => loaded.unopened.push(found(partition, dir)),
@@ -107,6 +109,15 @@ fn survey(directory: &Arc<LogDirectory>) -> Result<(Loaded, bool), FileError> {
         }
     }
 
+    // A power loss can take the files of a log that was never synced. That needs no operator.
+    for partition in without_files {
+        if !clean
+            && let Some(offsets) = checkpointed.get_mut(&partition)
+            && offsets.recovery_point <= offsets.start
+        {
+            offsets.high_watermark = offsets.start;
+        }
+    }
     if !checkpointed.is_empty() {
         // They may list logs that have moved to another directory.
         directory.outdate_checkpoints();

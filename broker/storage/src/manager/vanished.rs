@@ -36,7 +36,7 @@ impl VanishedLogs {
     pub(super) fn add(&self, name: TopicPartition, offsets: Offsets, directory: &Arc<LogDirectory>) {
         let mut all = self.0.lock();
         // The checkpoints of a move's source and target both list the log.
-        if all.get(&name).is_none_or(|known| known.offsets.recovery_point < offsets.recovery_point) {
+        if all.get(&name).is_none_or(|known| known.offsets.used().end < offsets.used().end) {
             all.insert(name, Vanished { offsets, listed_in: Some(Arc::clone(directory)), topic_id: None });
         }
     }

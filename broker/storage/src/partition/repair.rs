@@ -140,6 +140,12 @@ impl PartitionLog {
             while let Some(last) = reader.damage().pop().filter(|it| it.offsets.end == reader.end_offset()) {
                 log.truncate_to(last.offsets.start, now_ms())?;
                 log.restart_without_snapshot(now_ms())?;
+                // Such a log has its start offset only from a checkpoint, which may be another topic's. As a later
+                // leader, it would make the other replicas delete the records before that.
+                let history = reader.history();
+                if history.epochs.is_empty() && history.start == history.end && history.start > Offset(0) {
+                    log.truncate_fully_and_start_at(Offset(0), now_ms())?;
+                }
             }
             Ok::<_, FileError>(())
         };

@@ -27,6 +27,13 @@ pub struct Offsets {
     pub first_dirty: Offset,
 }
 
+impl Offsets {
+    /// The offsets that the log is known to have had, synced or not.
+    pub(crate) fn used(&self) -> std::ops::Range<Offset> {
+        self.start..self.recovery_point.max(self.high_watermark)
+    }
+}
+
 /// The state that a log's writer shares with its readers. The lock on `view` is never held during I/O.
 #[derive(Debug)]
 pub(crate) struct Shared {
