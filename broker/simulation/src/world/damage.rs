@@ -96,7 +96,6 @@ impl World {
 
         let _hold = self.stop(node).await;
         let (disk, _) = self.find_log(node, &topic, partition)?;
-        self.note_restore(node, clock::now_ms() - taken_ms);
         let target = if is_stray {
             format!("{DATA}/{topic:.200}-{partition}.{taken_ms:032x}-stray")
         } else {
@@ -110,6 +109,7 @@ impl World {
             kernel.disks[disk] = restored;
             Some(())
         })?;
+        self.note_restore(node, clock::now_ms() - taken_ms);
         tracing::info!("restored {target} of node {node}");
         Some(())
     }
