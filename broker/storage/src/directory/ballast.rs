@@ -101,6 +101,11 @@ impl Ballast {
         }
     }
 
+    /// Whether the ballast file is empty, as [`Self::release`] leaves it until a rename has space.
+    pub(super) fn is_truncated(&self) -> bool {
+        io::size_bytes(&self.path()).is_ok_and(|bytes| bytes == 0)
+    }
+
     /// Writes and syncs a ballast of `size_bytes`, unless it already exists. After an error, there is none.
     pub(super) fn hold(&self, size_bytes: u64) -> Result<(), FileError> {
         let held = self.hold_inodes().and_then(|()| self.hold_bytes(size_bytes));

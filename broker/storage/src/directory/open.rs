@@ -258,13 +258,14 @@ fn hold_ballast(
         tracing::warn!(path = %path.display(), "log directory was full when the broker stopped, and starts saturated");
         return Ok(Some("it was full when the broker stopped".to_owned()));
     }
+    let may_saturate = config.ballast_startup_failure == BallastFailure::Saturate || ballast.is_truncated();
     let Err(error) = retrying(|| ballast.hold(ballast.size_bytes)) else { return Ok(None) };
     let lacks_inodes = error.operation == ballast::RESERVE_INODE;
-    if lacks_inodes && io::is_full(&error) && config.ballast_startup_failure == BallastFailure::Shutdown {
+    if lacks_inodes && io::is_full(&error) && !may_saturate {
         tracing::error!(path = %path.display(), "the filesystem has too few free inodes for the ballast");
     }
     match refuse(path, ballast, error) {
-        PrepareError::Fatal(_) if config.ballast_startup_failure == BallastFailure::Saturate => {
+        PrepareError::Fatal(_) if may_saturate => {
             let room = if lacks_inodes { "too few inodes" } else { "no room" };
             tracing::warn!(path = %path.display(), "log directory has {room} for its ballast, and starts saturated");
             // Ignore a failure to write the saturation marker: the next start detects the full disk without it.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quotafs::QuotaDir;
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use wire::ids::BrokerId;
 
@@ -89,6 +90,24 @@ fn a_directory_that_was_saturated_starts_saturated() {
     wait_for_return(&directory);
     drop(directory);
     assert_eq!(open(disk.path(), &config(BallastFailure::Shutdown)).unwrap().state(), State::Online);
+}
+
+#[test]
+fn a_directory_that_had_no_space_to_rename_its_ballast_starts_saturated() {
+    let disk = QuotaDir::builder().quota(16 * MIB).build().unwrap();
+    let directory = open(disk.path(), &config(BallastFailure::Shutdown)).unwrap();
+    let no_space = Rule::new("no-space", Effect::Errno(ErrorNumber(Errno::NOSPC)));
+    disk.faults().add(no_space.on([Operation::Rename])).unwrap();
+    fill(&directory);
+    drop(directory);
+    std::fs::write(disk.path().join("more"), vec![1; 2 * MIB as usize]).unwrap();
+    for _ in 0..2 {
+        assert_eq!(open(disk.path(), &config(BallastFailure::Shutdown)).unwrap().state(), State::Saturated);
+    }
+    disk.faults().clear();
+    let directory = open(disk.path(), &config(BallastFailure::Shutdown)).unwrap();
+    disk.set_quota(64 * MIB).unwrap();
+    wait_for_return(&directory);
 }
 
 #[test]
