@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Client, Variables, errors};
+use super::{Client, UNACKNOWLEDGED, Variables, errors};
 use crate::conformance::script::Request;
 use crate::protocol::notation::select;
 
@@ -46,7 +46,8 @@ pub(super) fn is_transient(response: &Value) -> bool {
 /// Stores values from a successful response in the request's capture variables. Null, -1 or a missing field leaves
 /// a variable unchanged.
 pub(super) fn capture(variables: &mut Variables, request: &Request, response: &Value) {
-    if !response.is_object() || errors(response).iter().any(|error| *error != "MemberIdRequired") {
+    let is_handled = response.is_object() || response == UNACKNOWLEDGED;
+    if !is_handled || errors(response).iter().any(|error| *error != "MemberIdRequired") {
         return;
     }
     for (name, source) in &request.captures {

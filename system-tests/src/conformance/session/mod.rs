@@ -41,6 +41,8 @@ const PENDING_ON_CLUSTER_AFTER: Duration = Duration::from_millis(500);
 /// is expected to arrive.
 const UNTIL_TIMEOUT: Duration = Duration::from_secs(20);
 const REPEAT_INTERVAL: Duration = Duration::from_millis(25);
+/// Stands for the response to an `acks=0` Produce that succeeded.
+const UNACKNOWLEDGED: &str = "unacknowledged";
 
 type ConnectionName = (Listener, Option<Ipv4Addr>, Option<String>);
 
@@ -255,7 +257,7 @@ impl<'a> Session<'a> {
         let probe = Request { api, version: 0, fields: json!({}), ..produce.clone() };
         self.send(&probe)?;
         let response = self.receive(&probe, RESPONSE_TIMEOUT);
-        Ok(if response.is_object() { "unacknowledged".into() } else { response })
+        Ok(if response.is_object() { UNACKNOWLEDGED.into() } else { response })
     }
 }
 
