@@ -140,6 +140,30 @@ async fn a_full_store_stays_reported_after_a_probe() {
 }
 
 #[tokio::test]
+async fn a_saturated_follower_keeps_its_turn_while_the_store_is_full() {
+    let (machine, _entered) = Machine::enter();
+    let (_home, tier) = open_store();
+    let replica = Replica::new(&machine, config(SMALL, false));
+    replica.put(&[0, 1, 2]);
+    machine.is_store_full.store(true, Ordering::Relaxed);
+    let remote = tier.log(replica.log.clone());
+    let follower = Situation { rank: 1, is_saturated: true, ..Situation::default() };
+    let round_after = async |ms| {
+        machine.elapsed_ms.fetch_add(ms, Ordering::Relaxed);
+        remote.maintain(&OFFLOADING, &follower, &|_| async {}.boxed()).await
+    };
+    assert!(round_after(0).await && remote.is_awaiting_turn());
+
+    for ms in [3000, 0, 1000, 60_000] {
+        assert!(!round_after(ms).await, "after {ms} ms");
+        assert!(!remote.is_awaiting_turn() && tier.failure().is_some());
+    }
+    machine.is_store_full.store(false, Ordering::Relaxed);
+    assert!(round_after(60_000).await);
+    assert_eq!(replica.log.local_start_offset(), Offset(3));
+}
+
+#[tokio::test]
 async fn producers_are_restored_from_the_store_if_their_snapshot_is_missing() {
     let (machine, _entered) = Machine::enter();
     let (_home, tier) = open_store();

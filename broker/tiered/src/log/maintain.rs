@@ -1,7 +1,7 @@
 //! The periodic work on a replica: retention, copying, and the deletion of local copies.
 
 use std::collections::HashMap;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -26,8 +26,8 @@ const REFUSAL_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_s
 pub(super) struct Progress {
     /// The epoch in which this replica, as the leader, has listed all segments.
     listed_in: Option<LeaderEpoch>,
-    /// The offset that this replica is waiting for another replica to upload, and the time at which the wait began.
-    awaited: Option<(Offset, Instant)>,
+    /// The start offsets of the uploads for which this replica has waited for its turn, and when the wait began.
+    awaited: Option<(RangeInclusive<Offset>, Instant)>,
     /// When to scan for abandoned uploads next. `None` means that a scan is due now, because an abandoned upload may
     /// exist.
     pub(super) next_cleanup: Option<Instant>,
@@ -51,14 +51,21 @@ struct Refusal {
 }
 
 impl Progress {
-    /// When it is this replica's turn to upload `bytes` at `from`.
-    fn turn(&mut self, from: Offset, bytes: u64, rank: u32) -> Instant {
-        let since = self
-            .awaited
-            .filter(|(awaited, _)| *awaited == from)
-            .map_or_else(crate::clock::now, |(_, since)| since);
-        self.awaited = Some((from, since));
-        since + (TURN + Duration::from_secs(bytes / EXPECTED_BYTES_PER_SECOND)) * rank
+    /// When it will be this replica's turn to upload `offsets`; `None` if it is its turn now.
+    fn future_turn(&mut self, offsets: &Range<Offset>, bytes: u64, rank: u32) -> Option<Instant> {
+        let now = crate::clock::now();
+        let since = match &self.awaited {
+            Some((starts, since)) if starts.contains(&offsets.start) => *since,
+            _ => now,
+        };
+        let turn = since + (TURN + Duration::from_secs(bytes / EXPECTED_BYTES_PER_SECOND)) * rank;
+        if now < turn {
+            self.awaited = Some((offsets.start..=offsets.start, since));
+            return Some(turn);
+        }
+        // The replica keeps its turn for the next segment, and for another attempt at this one.
+        self.awaited = Some((offsets.start..=offsets.end, since));
+        None
     }
 }
 
@@ -278,14 +285,11 @@ impl RemoteLog {
         if !may_copy {
             return None;
         }
-        let turn = progress.turn(copied_end, local.bytes_among(offsets.clone()), situation.rank);
-        if crate::clock::now() < turn {
+        if let Some(turn) = progress.future_turn(&offsets, local.bytes_among(offsets.clone()), situation.rank)
+        {
             *self.turn.lock() = Some(turn);
             return None;
         }
-        // This replica's turn to upload has come. Keep the start time of its wait for the next segment, so that it
-        // does not wait for the other replicas all over again before each upload.
-        progress.awaited = progress.awaited.map(|(_, since)| (offsets.end, since));
         Some(offsets)
     }
 
