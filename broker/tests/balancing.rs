@@ -5,6 +5,7 @@ use std::process::Stdio;
 use quotafs::fault::{Effect, Operation, Rule};
 use serde_json::Value;
 use storage::MetaProperties;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
 use wire::ids::{BrokerId, DirectoryId};
 
@@ -298,5 +299,39 @@ async fn a_broker_that_returns_during_its_drain_is_cordoned() {
 
     let output = finish(drain).await.unwrap();
     assert_eq!(output.matches("Set cordoned.log.dirs of broker 3").count(), 1, "{output}");
+    cluster.stop().await;
+}
+
+async fn read_until(child: &mut Child, text: &str) {
+    let mut shown = Vec::new();
+    while !shown.ends_with(text.as_bytes()) {
+        let byte = child.stdout.as_mut().unwrap().read_u8().await;
+        shown.push(byte.unwrap_or_else(|_| panic!("no {text:?} in {}", String::from_utf8_lossy(&shown))));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs script"]
+async fn a_resumed_rebalance_waits_for_the_controller_on_a_terminal() {
+    let mut cluster = Cluster::start(2).await;
+    fill(&cluster, &["a"], &[1], 1).await;
+    let hang = |path| Rule::new("hang", Effect::Hang).on([Operation::Write]).at(path);
+    cluster.member(2).disk.faults().add(hang("**/a-0/*.log")).unwrap();
+    cluster.configure((2, "a"), "leader.replication.throttled.replicas", "0:1").await;
+    run(&cluster, "partition move a-0 --replicas 1,2").await.unwrap();
+    until("the move has begun", async || replicas(&cluster, "a").await == [1, 2]).await;
+
+    let mut script = Shell::new(cluster.address(1)).command("script");
+    script.args(["--quiet", "--return", "--command", "plimsoll rebalance --timeout 4s", "/dev/null"]);
+    let mut rebalance = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    read_until(&mut rebalance, "Remove them?").await;
+    cluster.member(1).disk.faults().add(hang("**/__cluster_metadata-0/**")).unwrap();
+    rebalance.stdin.as_mut().unwrap().write_all(b"y\n").await.unwrap();
+    read_until(&mut rebalance, "Waiting for the cluster").await;
+
+    cluster.member(1).disk.faults().clear();
+    cluster.member(2).disk.faults().clear();
+    finish(rebalance).await.unwrap();
+    assert!(!run(&cluster, "config get topic/a").await.unwrap().contains("throttled"));
     cluster.stop().await;
 }

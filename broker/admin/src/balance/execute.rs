@@ -42,14 +42,6 @@ impl Session<'_> {
         Ok(failures)
     }
 
-    async fn retry(
-        &self,
-        later: &Remaining,
-        step: impl AsyncFn() -> anyhow::Result<()>,
-    ) -> anyhow::Result<()> {
-        self.wait(later, async || step().await.map(|()| Remaining::default())).await
-    }
-
     /// Returns the moves that may start: the partition is unchanged since planning, and the targets have space.
     async fn admit(&self, moves: &[Move], failures: &mut Failures) -> anyhow::Result<Vec<Move>> {
         let running: BTreeSet<_> = self.admin.cluster().await?.running().collect();

@@ -76,7 +76,7 @@ impl Session<'_> {
         ensure!(!self.is_held().await?, "reassignments are paused; `plimsoll hold --release` resumes them");
         if !self.pace.consent.is_dry_run() {
             if self.finish_earlier_moves(&layout).await? {
-                layout = self.survey().await?;
+                layout = self.retry(&Remaining::default(), async || self.survey().await).await?;
             }
         } else if !Throttles::find(self.admin).await?.is_empty() {
             self.output.text(FOUND_THROTTLES);
@@ -157,17 +157,22 @@ impl Session<'_> {
             self.pace.consent.confirm("Remove them?").await?;
         }
         let moving = layout.partitions.iter().filter(|partition| partition.is_moving).count();
+        let later = Remaining::default();
         if moving > 0 {
             self.output.text(format_args!("Waiting for {} in flight.", count(moving, "move")));
-            throttles.apply(self.admin, self.pace.throttle).await?;
-            let reassignments = self.admin.reassignments().await?;
-            self.wait(&Remaining::default(), async || self.look_at_all().await).await?;
+            self.retry(&later, async || throttles.apply(self.admin, self.pace.throttle).await).await?;
+            let reassignments = self.retry(&later, async || Ok(self.admin.reassignments().await?)).await?;
+            self.wait(&later, async || self.look_at_all().await).await?;
             self.until_brokers_know(reassignments.into_iter().map(Move::from).collect()).await;
         }
         if !throttles.is_empty() {
             self.output.text("Removing the throttles of earlier moves.");
         }
-        throttles.remove(self.admin).await?;
+        if moving > 0 {
+            self.retry(&later, async || throttles.remove(self.admin).await).await?;
+        } else {
+            throttles.remove(self.admin).await?;
+        }
         Ok(moving > 0)
     }
 

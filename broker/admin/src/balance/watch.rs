@@ -94,6 +94,21 @@ impl Session<'_> {
         }
     }
 
+    /// Repeats `step` until it succeeds, for at most the stall timeout.
+    pub(super) async fn retry<T: Default>(
+        &self,
+        later: &Remaining,
+        step: impl AsyncFn() -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let mut result = T::default();
+        let look = async || {
+            result = step().await?;
+            Ok(Remaining::default())
+        };
+        self.wait(later, look).await?;
+        Ok(result)
+    }
+
     pub(super) async fn is_held(&self) -> anyhow::Result<bool> {
         Ok(self.holds().await?.has(Movement::Reassignment, SystemTime::now()))
     }
