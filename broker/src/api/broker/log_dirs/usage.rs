@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::{StreamExt as _, stream};
 use kafka_protocol::protocol::Request;
 use serde::{Deserialize, Serialize};
 use storage::{DirectoryStatus, PartitionLog, State};
@@ -28,6 +29,8 @@ use crate::pressure::advice::usage::{
 /// The maximum number of bytes that one request reads to estimate how much space compaction would free.
 const READ_BYTES_MAX: u64 = 4 << 30;
 const CHUNK_BYTES: usize = 1 << 20;
+/// Each log takes several short jobs, and on a busy machine each waits longer for a thread than it runs.
+const MEASURED_AT_ONCE: usize = 16;
 
 /// A [`UsageQuery`] in JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -109,10 +112,14 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
         logs.retain(|log| remote_log(broker, log).is_some());
     }
     logs.sort_by_key(PartitionLog::size_bytes);
-    for log in logs {
-        let Some(directory) = directories.iter().find(|it| it.id == Some(log.directory())) else { continue };
-        let measured = log.unless_stalled(measure(broker, &log, directory, query)).await;
-        let Ok(Some(mut replica)) = measured else { continue };
+    let directories = &directories;
+    let measuring = stream::iter(logs).map(|log| async move {
+        let directory = directories.iter().find(|it| it.id == Some(log.directory()))?;
+        let replica = log.unless_stalled(measure(broker, &log, directory, query)).await.ok()??;
+        Some((log, directory, replica))
+    });
+    let measured: Vec<_> = measuring.buffered(MEASURED_AT_ONCE).collect().await;
+    for (log, directory, mut replica) in measured.into_iter().flatten() {
         if replica.compacts && broker.config.log_cleaner_enable && query.estimate_in.contains(&directory.path)
         {
             // Exclude the active segment, which is compacted only when the directory is saturated (full).
@@ -202,6 +209,8 @@ async fn measure(
     if let Some(offset) = query.offsets.get(&key) {
         offsets.extend([*offset, log.high_watermark().0]);
     }
+    offsets.sort_unstable();
+    offsets.dedup();
     let mut positions = Vec::new();
     for offset in offsets {
         positions.extend(log.position_of(Offset(offset)).await.ok().map(|position| (offset, position)));
