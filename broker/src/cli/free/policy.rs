@@ -18,9 +18,31 @@ pub(super) struct Policy {
     was_any_full: bool,
     /// The space that deletions may still be expected to free in each directory. It starts a little above the need at
     /// the first deletion. So a directory that fills again, or whose space does not return, costs no further records.
-    allowances: HashMap<Place, Freed>,
+    allowances: HashMap<Place, Allowance>,
     taken: Vec<Invocation>,
     awaited: HashSet<(Place, String, WorkKind)>,
+}
+
+struct Allowance {
+    left: Freed,
+    /// The part above the first need, for deletions that free a little less than they promise.
+    margin: Freed,
+}
+
+impl Allowance {
+    const fn new(needed: Freed) -> Self {
+        let left = needed.and_part(4);
+        Self { left, margin: left.without(needed) }
+    }
+
+    fn is_spent(&self) -> bool {
+        self.left == Freed::default()
+    }
+
+    /// A trim is sized by the present need. So once only the margin is left, a larger need gets none.
+    fn permits(&self, needed: Freed) -> bool {
+        if self.margin.covers(self.left) { !self.is_spent() && self.margin.covers(needed) } else { true }
+    }
 }
 
 impl Policy {
@@ -45,12 +67,12 @@ impl Policy {
 
     /// Whether as much has been deleted for the directory as it needed.
     pub(super) fn has_had_enough(&self, disk: &Disk) -> bool {
-        self.allowances.get(&disk.place) == Some(&Freed::default())
+        self.allowances.get(&disk.place).is_some_and(|allowance| !allowance.permits(disk.needed()))
     }
 
-    /// The directories that have had enough.
-    pub(super) fn supplied(&self, disks: &[Disk]) -> HashSet<Place> {
-        disks.iter().filter(|disk| self.has_had_enough(disk)).map(|disk| disk.place.clone()).collect()
+    /// The directories that have had enough, whatever they need next.
+    pub(super) fn supplied(&self) -> HashSet<Place> {
+        self.allowances.iter().filter(|(_, it)| it.is_spent()).map(|(place, _)| place.clone()).collect()
     }
 
     /// Returns the work that has to end before anything else is tried. Each is returned once.
@@ -146,8 +168,8 @@ impl Policy {
         for gain in &choice.directories {
             if let Some(disk) = gain.disk(disks).filter(|disk| disk.is_short()) {
                 let allowance =
-                    self.allowances.entry(disk.place.clone()).or_insert(disk.needed().and_part(4));
-                *allowance = allowance.without(gain.freed());
+                    self.allowances.entry(disk.place.clone()).or_insert(Allowance::new(disk.needed()));
+                allowance.left = allowance.left.without(gain.freed());
             }
         }
     }
@@ -294,5 +316,19 @@ mod tests {
         policy.note_taken(&trim(Risk::OldestRecords, "a", 9, 22 * MIB), &disks);
 
         assert!(policy.pick(&options(), &disks).is_none());
+    }
+
+    #[test]
+    fn a_directory_that_fills_again_costs_no_records_beyond_its_first_need() {
+        for (deleted_mib, needed_mib, goes_on) in
+            [(15, 15, false), (18, 4, false), (18, 3, true), (5, 15, true)]
+        {
+            let disks = [disk("saturated")];
+            let mut policy = Policy::new(Risk::WholeTopic, &disks);
+            policy.note_taken(&trim(Risk::OldestRecords, "a", 9, deleted_mib * MIB), &disks);
+
+            let later = [Disk { needed_bytes: needed_mib * MIB, ..disk("saturated") }];
+            assert_eq!(policy.pick(&options(), &later).is_some(), goes_on, "{deleted_mib}, {needed_mib}");
+        }
     }
 }

@@ -152,7 +152,7 @@ impl Run<'_> {
 
             (replans, looked_again_since) = (0, None);
             policy.note_taken(&choice, &self.survey.directories);
-            self.supplied = policy.supplied(&self.survey.directories);
+            self.supplied = policy.supplied();
             // Stop if the command fails. Continuing could run a destructive command only because a harmless one
             // failed.
             self.apply(choice).await?;
