@@ -83,6 +83,7 @@ impl World {
         let has_losers = !self.health.borrow().losers.is_empty();
         if has_losers || self.health.borrow().last_loss_ms.is_some_and(|loss_ms| loss_ms >= time_ms) {
             self.allow_every_loss();
+            self.health.borrow_mut().may_have_restored_damage = true;
         }
         for topic in 0..self.plan.topics.len() {
             self.note_lag(topic, (clock::now_ms() - time_ms) as i64);

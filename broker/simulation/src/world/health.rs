@@ -30,6 +30,8 @@ pub(crate) struct Health {
     destroyed: BTreeSet<NodeId>,
     /// The latest time at which a loss was not yet repaired.
     pub(super) last_loss_ms: Option<u64>,
+    /// Whether a restore may have brought back damage that was repaired or dropped after the snapshot.
+    pub(super) may_have_restored_damage: bool,
     /// The nodes with a changed byte, which only the scrubber may find.
     pub(super) corrupted: BTreeSet<NodeId>,
     pub(super) needs_scrub: bool,
@@ -186,6 +188,7 @@ impl World {
         }
         (health.is_whole, health.events_since_whole, health.needs_scrub) = (true, 0, false);
         health.losers.clear();
+        health.may_have_restored_damage = false;
         health.destroyed.clear();
         let mut records = self.records.borrow_mut();
         records.histories.values_mut().for_each(|history| history.validity.resume());

@@ -70,7 +70,7 @@ impl World {
         if self.health.borrow().needs_scrub && !self.is_quiet_for(SCRUBBED_MS) {
             return Some("the scrubber has not finished".to_owned());
         }
-        if self.health.borrow().losers.is_empty() {
+        if self.health.borrow().losers.is_empty() && !self.health.borrow().may_have_restored_damage {
             return None;
         }
         let Some(status) = self.status().await else { return Some("`status` fails".to_owned()) };
