@@ -127,7 +127,7 @@ fn the_earlier_of_two_mappings_gets_the_space() {
 #[test]
 fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
     const LARGE: usize = 6 * LENGTH;
-    for name in ["other", "mapped"] {
+    for (name, threads) in [("other", 1), ("mapped", 1), ("other", 6), ("other", 24), ("mapped", 24)] {
         let fixture = Fixture::new();
         fixture.mount(&["--quota", "4MiB"]);
         let other = File::create_new(fixture.mountpoint().join("other")).unwrap();
@@ -141,15 +141,19 @@ fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
         // SAFETY: the kernel chooses an address that nothing else uses.
         let large =
             unsafe { mmap(std::ptr::null_mut(), LARGE, access, MapFlags::SHARED, file, MIB) }.unwrap();
-        // SAFETY: the mapping is writable and has this length.
-        unsafe { large.cast::<u8>().write_bytes(2, LARGE) };
+        // SAFETY: the mapping is writable and has this length, and nothing else refers to it.
+        let bytes = unsafe { std::slice::from_raw_parts_mut(large.cast::<u8>(), LARGE) };
+        std::thread::scope(|scope| {
+            for part in bytes.chunks_mut(LARGE / threads) {
+                scope.spawn(|| part.fill(2));
+            }
+        });
 
         // The result of the sync is left open, because it covers the refused stores to the same file too.
         let _ = stored.sync();
-        assert!(
-            std::fs::read(fixture.backing().join("mapped")).unwrap().starts_with(&vec![1; LENGTH]),
-            "{name}"
-        );
+        let written = std::fs::read(fixture.backing().join("mapped")).unwrap();
+        let lost = written[..LENGTH].iter().filter(|byte| **byte != 1).count();
+        assert_eq!(lost, 0, "{threads} threads stored to {name}");
         // SAFETY: nothing uses the mapping afterwards.
         unsafe { munmap(large, LARGE) }.unwrap();
     }

@@ -46,6 +46,8 @@ struct File {
     cached: Extents,
     /// The blocks that are being evicted. They still count, so that a concurrent write waits for them too.
     leaving: Extents,
+    /// The blocks that did not fit when they were cached. Reads go on during an eviction, so these are written last.
+    excess: Extents,
     evictions: usize,
 }
 
@@ -118,7 +120,13 @@ impl Volume {
     /// Records that the page cache holds this range.
     pub(crate) fn note_cached(&self, id: InodeId, offset: u64, length: u64) {
         for blocks in self.blocks_to_allocate(id, blocks_of(offset, length)) {
-            self.mapped.change(id, |file| file.cached.insert(blocks));
+            let free = self.free_blocks_for(id).unwrap_or(u64::MAX);
+            self.mapped.change(id, |file| {
+                let added = file.cached.insert(blocks.clone());
+                if added > 0 && self.mapped.blocks.load(Ordering::Relaxed) + added > free {
+                    file.excess.insert(blocks);
+                }
+            });
         }
     }
 
@@ -198,9 +206,9 @@ impl Volume {
     /// thread to serve the writes.
     pub(crate) fn write_back_mapped(&self, files: &[InodeId], locked: Option<(InodeId, Range<u64>)>) {
         let Some(evict) = self.mapped.evict.get() else { return };
-        let mut pages = Vec::new();
+        let (mut earlier, mut later) = (Vec::new(), Vec::new());
         for &id in files {
-            let leaving = self.mapped.change(id, |file| {
+            self.mapped.change(id, |file| {
                 file.evictions += 1;
                 for run in std::mem::take(&mut file.cached).runs() {
                     file.leaving.insert(run.clone());
@@ -215,12 +223,18 @@ impl Volume {
                         file.cached.insert(overlap);
                     }
                 }
-                leaving
+                for run in Vec::from_iter(leaving.runs().flat_map(|run| file.excess.missing(run.clone()))) {
+                    leaving.remove(run.clone());
+                    earlier.push((id, run));
+                }
+                later.extend(leaving.runs().map(|run| (id, run.clone())));
             });
-            let unallocated = leaving.runs().flat_map(|run| self.blocks_to_allocate(id, run.clone()));
-            pages.extend(unallocated.map(|blocks| (id, blocks)));
         }
 
+        let mut pages = Vec::new();
+        for (id, run) in earlier.into_iter().chain(later) {
+            pages.extend(self.blocks_to_allocate(id, run).into_iter().map(|blocks| (id, blocks)));
+        }
         if !pages.is_empty() {
             evict(pages);
         }
@@ -230,6 +244,7 @@ impl Volume {
                 file.evictions -= 1;
                 if file.evictions == 0 {
                     file.leaving = Extents::default();
+                    file.excess = Extents::default();
                 }
             });
         }
