@@ -11,6 +11,7 @@ use wire::ids::{BrokerId, DirectoryId};
 
 use crate::cluster::{Cluster, until};
 use crate::commands::shell::Shell;
+use crate::disk_pressure::support::authorizer;
 
 const TOPICS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const RECORD_BYTES: usize = 100_000;
@@ -299,6 +300,25 @@ async fn a_broker_that_returns_during_its_drain_is_cordoned() {
 
     let output = finish(drain).await.unwrap();
     assert_eq!(output.matches("Set cordoned.log.dirs of broker 3").count(), 1, "{output}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resumed_rebalance_does_not_wait_for_a_missing_acl() {
+    let mut cluster = Cluster::start_with(2, |_| authorizer()).await;
+    fill(&cluster, &["a"], &[1], 1).await;
+    let hang = Rule::new("hang", Effect::Hang).on([Operation::Write]).at("**/a-0/*.log");
+    cluster.member(2).disk.faults().add(hang).unwrap();
+    cluster.configure((2, "a"), "leader.replication.throttled.replicas", "0:1").await;
+    run(&cluster, "partition move a-0 --replicas 1,2").await.unwrap();
+    until("the move has begun", async || replicas(&cluster, "a").await == [1, 2]).await;
+    for acl in ["--operation all", "--operation alter-configs --deny"] {
+        run(&cluster, &format!("acl add --principal User:ANONYMOUS --cluster {acl}")).await.unwrap();
+    }
+
+    let output = run(&cluster, "rebalance --yes --stall-timeout 10s").await.unwrap_err();
+    assert!(output.contains("CLUSTER_AUTHORIZATION_FAILED") && !output.contains("no progress"), "{output}");
+    cluster.member(2).disk.faults().clear();
     cluster.stop().await;
 }
 

@@ -168,11 +168,7 @@ impl Session<'_> {
         if !throttles.is_empty() {
             self.output.text("Removing the throttles of earlier moves.");
         }
-        if moving > 0 {
-            self.retry(&later, async || throttles.remove(self.admin).await).await?;
-        } else {
-            throttles.remove(self.admin).await?;
-        }
+        self.retry(&later, async || throttles.remove(self.admin).await).await?;
         Ok(moving > 0)
     }
 

@@ -12,7 +12,7 @@ use super::batch::{Move, Rooms};
 use super::run::Session;
 use super::survey::Measured;
 use super::throttle::without_deleted;
-use crate::client::{Reassignment, Replica};
+use crate::client::{Error, Reassignment, Replica};
 use crate::terminal::{Failures, Progress, bytes, count, duration, list};
 
 /// The minimum delay between polls. If polls are slow, as in a large cluster, the delay grows to four times the
@@ -54,8 +54,9 @@ pub(super) struct InFlight<'a> {
 }
 
 impl Session<'_> {
-    /// Polls `look` until no move remains. Errors are tolerated until the stall timeout, so that the wait survives
-    /// a broker or controller restart. `later` is the work of later batches, for the progress display.
+    /// Polls `look` until no move remains. Errors other than a missing ACL are tolerated until the stall timeout, so
+    /// that the wait survives a broker or controller restart. `later` is the work of later batches, for the progress
+    /// display.
     pub(super) async fn wait(
         &self,
         later: &Remaining,
@@ -81,6 +82,7 @@ impl Session<'_> {
                     progress.show(&remaining.describe(later));
                     remaining.likely_cause()
                 }
+                Err(error) if error.downcast_ref().is_some_and(Error::is_unauthorized) => return Err(error),
                 Err(error) => {
                     progress.show(&format!("Waiting for the cluster: {error}"));
                     error.to_string()

@@ -126,6 +126,11 @@ impl Error {
         }
     }
 
+    pub(crate) const fn is_unauthorized(&self) -> bool {
+        use ResponseError as Code;
+        matches!(self.code(), Some(Code::ClusterAuthorizationFailed | Code::TopicAuthorizationFailed))
+    }
+
     /// Whether the request may have taken effect although it failed.
     #[must_use]
     pub fn may_have_taken_effect(&self) -> bool {
