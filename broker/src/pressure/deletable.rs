@@ -122,7 +122,14 @@ impl Pressure {
             }
         };
         let is_relieved = self.reliefs.lock().observe(last.id, &status, Instant::now());
-        Some(Shortage { needed_bytes, needed_inodes, deleted_bytes: pending.bytes, is_relieved })
+        let was_catching_up = self.observe_catch_up(last.id, &status);
+        Some(Shortage {
+            needed_bytes,
+            needed_inodes,
+            deleted_bytes: pending.bytes,
+            is_relieved,
+            was_catching_up,
+        })
     }
 }
 

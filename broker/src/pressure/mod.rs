@@ -18,6 +18,7 @@ mod throttle;
 mod trend;
 mod watermarks;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -25,7 +26,7 @@ use metadata::MetadataImage;
 use parking_lot::Mutex;
 use storage::LogManager;
 use tokio::sync::watch;
-use wire::ids::BrokerId;
+use wire::ids::{BrokerId, DirectoryId};
 
 use crate::config::PressureConfig;
 use crate::lifecycle::{Controllers, Lifecycle, Metadata};
@@ -50,6 +51,7 @@ pub(crate) struct Pressure {
     directories: watch::Sender<Vec<DirectoryPressure>>,
     throttle: Mutex<ProducerThrottle>,
     reliefs: Mutex<relief::Reliefs>,
+    catch_ups: Mutex<HashMap<DirectoryId, relief::CatchUp>>,
     pub(crate) counters: Counters,
 }
 
@@ -82,6 +84,7 @@ impl Pressure {
             directories: watch::Sender::default(),
             throttle: Mutex::default(),
             reliefs: Mutex::default(),
+            catch_ups: Mutex::default(),
             counters: Counters::default(),
         })
     }

@@ -52,6 +52,7 @@ impl Pressure {
                 by_directory.get_or_insert_with(|| topic_bytes(&self.logs)).remove(&id).unwrap_or_default()
             };
             self.reliefs.lock().observe(id, &status, Instant::now());
+            self.observe_catch_up(id, &status);
             let directory =
                 histories.entry(id).or_default().observe(config, &self.logs, id, status, topic_bytes);
             if !directory.is_short() {
@@ -67,6 +68,18 @@ impl Pressure {
         self.logs.steer(Steering { avoided, reserved });
         self.update_throttle(config, &image, &directories);
         self.directories.send_replace(directories);
+    }
+
+    /// Returns whether the directory is saturated again although its followers had not yet caught up.
+    pub(super) fn observe_catch_up(&self, id: DirectoryId, status: &DirectoryStatus) -> bool {
+        let is_behind = || {
+            let image = self.image();
+            self.logs.partitions().into_iter().filter(|log| log.directory() == id).any(|log| {
+                let partition = image.partition(log.topic_id(), log.topic_partition().partition);
+                partition.is_some_and(|it| it.leader.is_some() && !it.isr.contains(&self.node_id))
+            })
+        };
+        self.catch_ups.lock().entry(id).or_default().observe(status, is_behind, Instant::now())
     }
 }
 

@@ -136,6 +136,9 @@ pub(crate) struct Shortage {
     pub(crate) deleted_bytes: u64,
     /// Whether the directory has just come back online, and still has most of the space that it came back with.
     pub(crate) is_relieved: bool,
+    /// Whether the directory came back online, and was saturated again before its followers had caught up.
+    #[serde(default)]
+    pub(crate) was_catching_up: bool,
 }
 
 impl PressureReport {

@@ -174,7 +174,41 @@ async fn a_follower_without_room_for_its_backlog_is_not_called_freed() {
     }
 
     shell.fails("plimsoll free --up-to oldest-records --yes", "of their leaders' records").await;
-    assert!((1..40).contains(&shell.start_offset("t").await));
+    let start = shell.start_offset("t").await;
+    assert!((1..40).contains(&start));
+
+    until_directory(&cluster, 2, 0, "state", "saturated").await;
+    shell.fails("plimsoll free --up-to whole-topic --yes", "of their leaders' records").await;
+    assert_eq!(shell.start_offset("t").await, start);
+
+    // Now the follower is not the only replica without room.
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+    shell.run("plimsoll free --up-to oldest-records --yes").await;
+    assert!(shell.start_offset("t").await > start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_has_caught_up_is_freed_again() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1, 2], 48).await;
+    for _ in 0..2 {
+        saturate_follower(&cluster).await;
+        for _ in 0..6 {
+            cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
+        }
+        let start = shell.start_offset("t").await;
+        shell.ok("plimsoll free --up-to oldest-records --yes").await;
+        assert!(shell.start_offset("t").await > start);
+        until("the follower is in sync", async || {
+            cluster.partition("t", 2).await.unwrap().isr_nodes.len() == 2
+        })
+        .await;
+        // A report makes the broker look at its replicas at once.
+        shell.ok("plimsoll free --dry-run").await;
+    }
     cluster.stop().await;
 }
 

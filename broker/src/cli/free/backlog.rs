@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use admin::client::Admin;
 use wire::ids::{BrokerId, TopicPartition};
 
-use super::disks::{self, Place};
+use super::disks::{self, Disk, Place};
 use super::watch::POLL_INTERVAL;
 use crate::api::broker::log_dirs::UsageQuery;
 use crate::cli::broker_client::BrokerClient;
@@ -21,18 +21,23 @@ pub(super) async fn too_large(
     admin: &Admin,
     places: &[Place],
     timeout: Duration,
-) -> anyhow::Result<Vec<(Place, u64)>> {
+) -> anyhow::Result<Vec<(Disk, u64)>> {
     let started = Instant::now();
     loop {
-        let backlogs = measure(admin, places.iter().map(|place| BrokerId(place.broker)).collect()).await?;
+        let backlogs = measure(admin, places, |_| true).await?;
         let (mut found, mut is_any_full) = (Vec::new(), false);
         for disk in disks::measure_brokers_of(admin, backlogs.keys()).await {
             let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
-            let room_bytes =
-                if disk.is_full() { BACKLOG_BYTES_MIN } else { disk.usable_bytes + disk.deleted_bytes };
+            let room_bytes = if disk.was_catching_up {
+                0
+            } else if disk.is_full() {
+                BACKLOG_BYTES_MIN
+            } else {
+                disk.usable_bytes + disk.deleted_bytes
+            };
             if places.contains(&disk.place) && bytes > room_bytes {
                 is_any_full |= disk.is_full();
-                found.push((disk.place, bytes));
+                found.push((disk, bytes));
             }
         }
         if found.is_empty() || is_any_full || started.elapsed() >= timeout {
@@ -42,8 +47,32 @@ pub(super) async fn too_large(
     }
 }
 
-/// For each directory of `brokers` with replicas outside the ISR, the size of the leaders' records that those lack.
-async fn measure(admin: &Admin, brokers: BTreeSet<BrokerId>) -> anyhow::Result<HashMap<Place, u64>> {
+/// Sets `is_refilled` for the directories that were saturated while they caught up, and still lack records of a leader
+/// that has room. If the leaders are short of space too, a deletion is not for the follower alone.
+pub(super) async fn find_refilled(admin: &Admin, disks: &mut [Disk]) -> anyhow::Result<()> {
+    let suspects =
+        Vec::from_iter(disks.iter().filter(|disk| disk.was_catching_up).map(|disk| disk.place.clone()));
+    if suspects.is_empty() {
+        return Ok(());
+    }
+    let has_room = |leader: &Place| {
+        disks.iter().any(|disk| disk.place == *leader && !disk.is_full() && !disk.is_short())
+    };
+    let backlogs = measure(admin, &suspects, has_room).await?;
+    for disk in disks {
+        disk.is_refilled = disk.was_catching_up && backlogs.get(&disk.place).is_some_and(|bytes| *bytes > 0);
+    }
+    Ok(())
+}
+
+/// For each directory with replicas outside the ISR on the brokers of `places`, the size of the records that those
+/// lack. `counts` selects the leaders by their directory.
+async fn measure(
+    admin: &Admin,
+    places: &[Place],
+    counts: impl Fn(&Place) -> bool,
+) -> anyhow::Result<HashMap<Place, u64>> {
+    let brokers = BTreeSet::from_iter(places.iter().map(|place| BrokerId(place.broker)));
     let topics = admin.all_topics().await?;
     let mut backlogs = HashMap::new();
     for broker in brokers {
@@ -70,6 +99,9 @@ async fn measure(admin: &Admin, brokers: BTreeSet<BrokerId>) -> anyhow::Result<H
             let ends = replicas.iter().map(|(name, own)| (name, own.high_watermark));
             for whole in usage(admin, leader, ends).await {
                 let Some(own) = replicas.get(&whole.name()) else { continue };
+                if !counts(&Place { broker: leader.0, path: whole.directory.clone() }) {
+                    continue;
+                }
                 let place = Place { broker: broker.0, path: own.directory.clone() };
                 *backlogs.entry(place).or_default() +=
                     whole.size_bytes() - whole.bytes_before(own.high_watermark);

@@ -1,8 +1,6 @@
 //! Merges the remedies of several directories that one command carries out.
 
-use std::collections::HashSet;
-
-use super::disks::{Disk, Place};
+use super::disks::Disk;
 use super::survey::Gain;
 use crate::pressure::advice::Remedy;
 
@@ -22,13 +20,16 @@ struct Standing {
     is_short: bool,
     is_relieved: bool,
     is_full_without_logs: bool,
-    is_supplied: bool,
+    has_had_enough: bool,
 }
 
 /// Merges the remedies that are alike. A trim grows only for a directory of the same standing, so one that is taken
-/// for some directory never has the size of a need that does not count. `supplied` are the directories for which
-/// enough has been deleted.
-pub(super) fn merge(remedies: Vec<Merged>, disks: &[Disk], supplied: &HashSet<Place>) -> Vec<Merged> {
+/// for some directory never has the size of a need that does not count.
+pub(super) fn merge(
+    remedies: Vec<Merged>,
+    disks: &[Disk],
+    has_had_enough: impl Fn(&Disk) -> bool,
+) -> Vec<Merged> {
     let standing = |merged: &Merged| {
         let disk = merged.directories.first()?.disk(disks)?;
         Some(Standing {
@@ -36,7 +37,7 @@ pub(super) fn merge(remedies: Vec<Merged>, disks: &[Disk], supplied: &HashSet<Pl
             is_short: disk.is_short(),
             is_relieved: disk.is_relieved,
             is_full_without_logs: disk.is_full_without_logs,
-            is_supplied: supplied.contains(&disk.place),
+            has_had_enough: has_had_enough(disk),
         })
     };
     let grown = merge_by(remedies, standing);
@@ -61,6 +62,7 @@ fn merge_by<K: PartialEq>(remedies: Vec<Merged>, key_of: impl Fn(&Merged) -> K) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::free::disks::Place;
     use crate::pressure::advice::usage::Freed;
     use crate::pressure::advice::{Action, Risk, Trim};
 
@@ -80,8 +82,7 @@ mod tests {
                 directories: vec![Gain { place: disk.place.clone(), freed_bytes: 1, freed_inodes: 0 }],
             }
         });
-        let supplied = supplied.iter().map(|broker| disk(*broker, "").place).collect();
-        let merged = merge(remedies.collect(), disks, &supplied);
+        let merged = merge(remedies.collect(), disks, |disk| supplied.contains(&disk.place.broker));
         merged.iter().map(|it| (it.remedy.action.trim().unwrap().offsets[&0], it.directories.len())).collect()
     }
 

@@ -1,5 +1,6 @@
 //! `plimsoll free`
 
+mod allowance;
 mod backlog;
 mod disks;
 mod merge;
@@ -10,7 +11,6 @@ mod screen;
 mod survey;
 mod watch;
 
-use std::collections::HashSet;
 use std::time::Duration;
 
 use admin::client::Options;
@@ -21,6 +21,7 @@ use serde::Serialize;
 
 use super::connect;
 use crate::pressure::advice::{Middles, Risk};
+use allowance::Allowances;
 use outlook::Outlook;
 use run::Run;
 use survey::{Choice, Survey};
@@ -80,7 +81,7 @@ impl Free {
             survey: Survey::default(),
             applied: Vec::new(),
             planned: Vec::new(),
-            supplied: HashSet::new(),
+            allowances: Allowances::default(),
             middles: Middles::new(),
         };
         run.look().await?;

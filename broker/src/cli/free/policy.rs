@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::allowance::Allowances;
 use super::disks::{Disk, Place};
 use super::survey::{Choice, Gain, UnderWay};
 use crate::cli::advice::{Invocation, Suggestion};
@@ -16,33 +17,9 @@ pub(super) struct Policy {
     risk_max: Risk,
     /// If any directory was full at the start, the only goal is to bring the full ones back online.
     was_any_full: bool,
-    /// The space that deletions may still be expected to free in each directory. It starts a little above the need at
-    /// the first deletion. So a directory that fills again, or whose space does not return, costs no further records.
-    allowances: HashMap<Place, Allowance>,
+    pub(super) allowances: Allowances,
     taken: Vec<Invocation>,
     awaited: HashSet<(Place, String, WorkKind)>,
-}
-
-struct Allowance {
-    left: Freed,
-    /// The part above the first need, for deletions that free a little less than they promise.
-    margin: Freed,
-}
-
-impl Allowance {
-    const fn new(needed: Freed) -> Self {
-        let left = needed.and_part(4);
-        Self { left, margin: left.without(needed) }
-    }
-
-    fn is_spent(&self) -> bool {
-        self.left == Freed::default()
-    }
-
-    /// A trim is sized by the present need. So once only the margin is left, a larger need gets none.
-    fn permits(&self, needed: Freed) -> bool {
-        if self.margin.covers(self.left) { !self.is_spent() && self.margin.covers(needed) } else { true }
-    }
 }
 
 impl Policy {
@@ -50,7 +27,7 @@ impl Policy {
         Self {
             risk_max,
             was_any_full: disks.iter().any(Disk::is_full),
-            allowances: HashMap::new(),
+            allowances: Allowances::default(),
             taken: Vec::new(),
             awaited: HashSet::new(),
         }
@@ -65,14 +42,8 @@ impl Policy {
         self.needs_space(disk) && !disk.is_relieved
     }
 
-    /// Whether as much has been deleted for the directory as it needed.
     pub(super) fn has_had_enough(&self, disk: &Disk) -> bool {
-        self.allowances.get(&disk.place).is_some_and(|allowance| !allowance.permits(disk.needed()))
-    }
-
-    /// The directories that have had enough, whatever they need next.
-    pub(super) fn supplied(&self) -> HashSet<Place> {
-        self.allowances.iter().filter(|(_, it)| it.is_spent()).map(|(place, _)| place.clone()).collect()
+        self.allowances.has_had_enough(disk)
     }
 
     /// Returns the work that has to end before anything else is tried. Each is returned once.
@@ -167,9 +138,7 @@ impl Policy {
         self.awaited.retain(|(_, _, kind)| !matches!(kind, WorkKind::Deletion | WorkKind::Trim));
         for gain in &choice.directories {
             if let Some(disk) = gain.disk(disks).filter(|disk| disk.is_short()) {
-                let allowance =
-                    self.allowances.entry(disk.place.clone()).or_insert(Allowance::new(disk.needed()));
-                allowance.left = allowance.left.without(gain.freed());
+                self.allowances.spend(disk, gain.freed());
             }
         }
     }

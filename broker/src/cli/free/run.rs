@@ -1,6 +1,5 @@
 //! Runs commands that free space, chosen by the operator or automatically, until the log directories have enough.
 
-use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
@@ -9,6 +8,7 @@ use anyhow::{Context as _, ensure};
 use tokio::process::Command;
 use wire::ids::TopicPartition;
 
+use super::allowance::Allowances;
 use super::disks::{self, Disk, Place};
 use super::policy::{Policy, is_deletion};
 use super::screen::Screen;
@@ -37,8 +37,8 @@ pub(super) struct Run<'a> {
     pub(super) survey: Survey,
     pub(super) applied: Vec<Choice>,
     pub(super) planned: Vec<Choice>,
-    /// The directories for which an unattended run has deleted enough.
-    pub(super) supplied: HashSet<Place>,
+    /// What an unattended run may still delete.
+    pub(super) allowances: Allowances,
     /// The middle of each partition when an unattended run first saw it, so that its oldest records stay the same ones.
     pub(super) middles: Middles,
 }
@@ -62,8 +62,15 @@ impl Run<'_> {
 
     async fn take_survey(&mut self, largest: usize) -> anyhow::Result<Survey> {
         let is_for_script = advice::is_for_script(self.free.output.is_json());
-        Survey::take(self.admin, is_for_script, &self.free.topic, largest, &self.supplied, &mut self.middles)
-            .await
+        Survey::take(
+            self.admin,
+            is_for_script,
+            &self.free.topic,
+            largest,
+            &self.allowances,
+            &mut self.middles,
+        )
+        .await
     }
 
     fn show(&self, shows_commands: bool) {
@@ -152,7 +159,7 @@ impl Run<'_> {
 
             (replans, looked_again_since) = (0, None);
             policy.note_taken(&choice, &self.survey.directories);
-            self.supplied = policy.supplied();
+            self.allowances = policy.allowances.clone();
             // Stop if the command fails. Continuing could run a destructive command only because a harmless one
             // failed.
             self.apply(choice).await?;
@@ -193,13 +200,14 @@ impl Run<'_> {
             return Ok(());
         }
         let mut failures = Failures::default();
-        for (place, backlog_bytes) in backlog::too_large(self.admin, &were_full, self.free.wait).await? {
+        for (disk, backlog_bytes) in backlog::too_large(self.admin, &were_full, self.free.wait).await? {
             failures.add(
-                &place,
+                &disk.place,
                 format_args!(
                     "it fills again as its replicas catch up: they still lack {} of their leaders' records. Enlarge \
-                     the disk, move replicas away, or trim their topics by that much",
-                    bytes(backlog_bytes)
+                     the disk, move replicas away, or trim their topics by {}",
+                    bytes(backlog_bytes),
+                    bytes(if disk.is_full() { backlog_bytes.max(disk.needed_bytes) } else { backlog_bytes })
                 ),
             );
         }

@@ -1,13 +1,15 @@
 //! Collects the suggested ways to free space on every broker, and merges those that are alike.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 
 use admin::client::Admin;
 use admin::terminal::Failures;
 use futures::future::join_all;
 use serde::Serialize;
 
+use super::allowance::Allowances;
+use super::backlog;
 use super::disks::{self, Disk, Place};
 use super::merge::{Merged, merge};
 use crate::cli::advice::{self, Style, Suggestion};
@@ -77,18 +79,18 @@ impl Gain {
 
 impl Survey {
     /// Surveys the `largest` topics of each directory. If there are `topics`, it lists only the options for them.
-    /// `supplied` are the directories for which enough has been deleted.
     pub(super) async fn take(
         admin: &Admin,
         is_for_script: bool,
         topics: &[String],
         largest: usize,
-        supplied: &HashSet<Place>,
+        allowances: &Allowances,
         middles: &mut Middles,
     ) -> anyhow::Result<Self> {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
+        backlog::find_refilled(admin, &mut survey.directories).await?;
         let (facts, advised) = advice::gather(admin, &brokers, topics, largest, middles).await?;
 
         let mut remedies = Vec::new();
@@ -123,7 +125,7 @@ impl Survey {
             }
         }
 
-        let mut merged = merge(remedies, &survey.directories, supplied);
+        let mut merged = merge(remedies, &survey.directories, |disk| allowances.has_had_enough(disk));
         merged.sort_by_cached_key(|it| (it.remedy.rank(&facts.inventory), Reverse(it.remedy.freed.bytes)));
         let options =
             merged.into_iter().map(async |Merged { remedy, connection, are_inodes_short, directories }| {
