@@ -29,11 +29,16 @@ type Interruption = Option<(Signal, Duration)>;
 pub(super) async fn run_some(world: &World, oracle: &mut Oracle<'_>, random: &mut SmallRng) {
     let risk = *RISKS.choose(random).unwrap();
     let free = format!("free --up-to {risk} --yes --wait 2s");
-    let need = oracle.measure_need();
-    let mut printed = Vec::new();
+    let mut need = oracle.measure_need();
+    let mut printed = Vec::<String>::new();
     // Once the saturated directory is online, a second run would rightly delete for its neighbor.
     let runs = if world.is_neighbor_short { vec![None] } else { vec![draw_interruption(random), None] };
     for interruption in runs {
+        // Producers that are refused again are a new need.
+        if printed.iter().any(|it| it.contains("as its replicas catch up")) && world.is_needed_for_writes() {
+            oracle.check_size(&need, &std::mem::take(&mut printed));
+            need = oracle.measure_need();
+        }
         let output = run(world, &free, interruption).await;
         oracle.check_free(risk, &output);
         printed.push(output);

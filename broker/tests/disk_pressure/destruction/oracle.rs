@@ -77,7 +77,7 @@ impl<'a> Oracle<'a> {
         let files = logs.flat_map(|log| log.path().read_dir().into_iter().flatten().flatten());
         Need {
             logs_bytes: files.filter_map(|file| Some(file.metadata().ok()?.len())).sum(),
-            is_saturated: disk.path().join(".plimsoll_saturated").exists(),
+            is_saturated: self.world.is_saturated(),
             free_bytes: disk.status().unwrap().mount.free_bytes,
             largest_segment_bytes: sizes.max().unwrap_or(0),
         }

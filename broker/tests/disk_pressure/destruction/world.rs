@@ -6,6 +6,7 @@ use quotafs::QuotaDir;
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
+use serde_json::Value;
 
 use crate::cluster::{Cluster, until};
 use crate::commands::shell::Shell;
@@ -121,6 +122,17 @@ impl World {
         disk(&self.cluster, self.short)
     }
 
+    pub(super) fn is_saturated(&self) -> bool {
+        self.disk().path().join(".plimsoll_saturated").exists()
+    }
+
+    /// Whether the short directory has the only replica of a partition.
+    pub(super) fn is_needed_for_writes(&self) -> bool {
+        let single = self.topics.iter().filter(|topic| topic.replicas[0] == [self.short]);
+        let mut names = single.map(|topic| topic.name.as_str()).chain(["probe"]);
+        names.any(|name| self.disk().path().join(format!("{name}-0")).exists())
+    }
+
     async fn add_topic(&mut self, random: &mut SmallRng, name: String, kind: Kind) {
         let placements: &[&[i32]] =
             if self.short == 1 { &[&[1]] } else { &[&[1, 2], &[2, 1], &[1, 2], &[2]] };
@@ -206,6 +218,21 @@ impl World {
         .await;
     }
 
+    /// Lets compactions and uploads end, and takes the space that they have freed. Otherwise the directory could be
+    /// online before the first command, which would then rightly delete for the neighbor.
+    async fn stay_saturated(&self) {
+        until("the directory is saturated, with no work under way", async || {
+            self.shrink_until(0, "state", "saturated").await;
+            leave_free(self.disk(), BALLAST_BYTES);
+            let survey = self.shell.json("plimsoll free --dry-run").await;
+            let is_stuck = |work: &Value| self.events.contains(&"full store") && work["topic"] == "t0";
+            survey["under_way"].as_array().unwrap().iter().all(is_stuck)
+                && self.disk().status().unwrap().mount.free_bytes < BALLAST_BYTES + MIB
+                && self.is_saturated()
+        })
+        .await;
+    }
+
     /// Leaves a broker `free_bytes`, and waits until it has measured them.
     async fn shrink_other(&self, id: i32, free_bytes: u64, level: &str) {
         leave_free(disk(&self.cluster, id), free_bytes);
@@ -251,6 +278,7 @@ impl World {
             // A move under way would take the neighbor's last space.
             if self.short == 2 && !self.events.contains(&"throttled move") && random.random_bool(0.4) {
                 self.events.push("short neighbor");
+                self.stay_saturated().await;
                 self.shrink_other(1, 10 * MIB, "critical").await;
                 self.is_neighbor_short = true;
             }
