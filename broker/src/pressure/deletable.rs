@@ -122,13 +122,13 @@ impl Pressure {
             }
         };
         let is_relieved = self.reliefs.lock().observe(last.id, &status, Instant::now());
-        let was_catching_up = self.observe_catch_up(last.id, &status);
+        let is_catching_up = self.observe_catch_up(last.id, &status) && !self.is_needed_for_writes(last.id);
         Some(Shortage {
             needed_bytes,
             needed_inodes,
             deleted_bytes: pending.bytes,
             is_relieved,
-            was_catching_up,
+            is_catching_up,
         })
     }
 }

@@ -5,6 +5,7 @@
 //! decisions and do no I/O. The remaining modules gather the inputs and carry out those decisions.
 
 pub(crate) mod advice;
+mod catch_up;
 mod deletable;
 mod early_deletion;
 mod inodes;
@@ -51,7 +52,7 @@ pub(crate) struct Pressure {
     directories: watch::Sender<Vec<DirectoryPressure>>,
     throttle: Mutex<ProducerThrottle>,
     reliefs: Mutex<relief::Reliefs>,
-    catch_ups: Mutex<HashMap<DirectoryId, relief::CatchUp>>,
+    catch_ups: Mutex<HashMap<DirectoryId, catch_up::CatchUp>>,
     pub(crate) counters: Counters,
 }
 

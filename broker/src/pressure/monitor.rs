@@ -69,18 +69,6 @@ impl Pressure {
         self.update_throttle(config, &image, &directories);
         self.directories.send_replace(directories);
     }
-
-    /// Returns whether the directory is saturated again although its followers had not yet caught up.
-    pub(super) fn observe_catch_up(&self, id: DirectoryId, status: &DirectoryStatus) -> bool {
-        let is_behind = || {
-            let image = self.image();
-            self.logs.partitions().into_iter().filter(|log| log.directory() == id).any(|log| {
-                let partition = image.partition(log.topic_id(), log.topic_partition().partition);
-                partition.is_some_and(|it| it.leader.is_some() && !it.isr.contains(&self.node_id))
-            })
-        };
-        self.catch_ups.lock().entry(id).or_default().observe(status, is_behind, Instant::now())
-    }
 }
 
 fn topic_bytes(logs: &LogManager) -> HashMap<DirectoryId, TopicBytes> {

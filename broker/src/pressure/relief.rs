@@ -8,7 +8,7 @@ use storage::{DirectoryStatus, State};
 use wire::ids::DirectoryId;
 
 /// A directory counts as relieved for at most this long after it was seen saturated.
-const RELIEF_MAX: Duration = Duration::from_secs(3600);
+pub(super) const RELIEF_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
 pub(super) struct Reliefs(HashMap<DirectoryId, Relief>);
@@ -46,44 +46,15 @@ impl Reliefs {
     }
 }
 
-/// Follows a directory from its saturation until its followers are in sync again.
-#[derive(Debug, Default)]
-pub(super) struct CatchUp {
-    /// How often the directory had come back online when it was last seen saturated, and when that was. `None` once
-    /// its followers are in sync, or after [`RELIEF_MAX`].
-    saturated: Option<(u64, Instant)>,
-    refilled_at: Option<Instant>,
-}
-
-impl CatchUp {
-    /// Returns whether the directory came back online and was saturated again while a follower was still behind. That
-    /// holds for [`RELIEF_MAX`].
-    pub(super) fn observe(
-        &mut self,
-        status: &DirectoryStatus,
-        is_behind: impl FnOnce() -> bool,
-        now: Instant,
-    ) -> bool {
-        let is_recent = |at: Instant| now.duration_since(at) < RELIEF_MAX;
-        if status.state == State::Saturated {
-            if self.saturated.is_some_and(|(returns, _)| status.relieved_count > returns) {
-                self.refilled_at = Some(now);
-            }
-            self.saturated = Some((status.relieved_count, now));
-            return self.refilled_at.is_some_and(is_recent);
-        }
-        if self.saturated.is_some_and(|(_, at)| !is_recent(at) || !is_behind()) {
-            *self = Self::default();
-        }
-        false
-    }
-}
-
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn status(state: State, saturated_count: u64, usable_bytes: u64) -> DirectoryStatus {
+    pub(in crate::pressure) fn status(
+        state: State,
+        saturated_count: u64,
+        usable_bytes: u64,
+    ) -> DirectoryStatus {
         DirectoryStatus {
             id: None,
             path: "/data".into(),
@@ -98,25 +69,6 @@ mod tests {
             cordoned: None,
             stalled: false,
         }
-    }
-
-    #[test]
-    fn a_saturation_interrupts_a_catch_up_only_while_a_follower_is_behind() {
-        let start = Instant::now();
-        let mut catch_up = CatchUp::default();
-        let mut observe = |state, relieved_count, is_behind, hours| {
-            let status = DirectoryStatus { relieved_count, ..status(state, 0, 0) };
-            catch_up.observe(&status, || is_behind, start + hours * RELIEF_MAX)
-        };
-        assert!(!observe(State::Saturated, 0, true, 0));
-        assert!(!observe(State::Online, 1, true, 0));
-        assert!(observe(State::Saturated, 1, true, 0));
-        assert!(!observe(State::Saturated, 1, true, 1));
-        assert!(observe(State::Saturated, 2, true, 1), "nobody saw it online");
-        assert!(!observe(State::Online, 3, false, 1));
-        assert!(!observe(State::Saturated, 3, true, 1));
-        assert!(!observe(State::Online, 4, true, 2));
-        assert!(!observe(State::Saturated, 4, true, 2));
     }
 
     #[test]

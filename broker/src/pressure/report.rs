@@ -136,9 +136,10 @@ pub(crate) struct Shortage {
     pub(crate) deleted_bytes: u64,
     /// Whether the directory has just come back online, and still has most of the space that it came back with.
     pub(crate) is_relieved: bool,
-    /// Whether the directory came back online, and was saturated again before its followers had caught up.
+    /// Whether the directory came back online, its followers have not caught up since, and producers can do without it.
+    /// It may be saturated again.
     #[serde(default)]
-    pub(crate) was_catching_up: bool,
+    pub(crate) is_catching_up: bool,
 }
 
 impl PressureReport {

@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, until};
 use crate::commands::shell::{Shell, column};
 
 const IN_VAIN: &str = "deleting every record would not be enough";
+const REFILLS: &str = "it fills again as its replicas catch up";
 
 /// Saturates broker 2, which follows `t`.
 async fn saturate_follower(cluster: &Cluster) {
@@ -163,8 +164,8 @@ async fn the_keys_of_a_compacted_topic_go_only_after_the_records_of_a_log() {
     cluster.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_follower_without_room_for_its_backlog_is_not_called_freed() {
+/// Two brokers, of which the follower is saturated and lacks 20 MB.
+async fn start_with_backlog() -> (Cluster, Shell) {
     let cluster = start(2).await;
     let shell = Shell::new(cluster.address(1));
     write(&cluster, "t", &[1, 2], 16).await;
@@ -172,20 +173,55 @@ async fn a_follower_without_room_for_its_backlog_is_not_called_freed() {
     for _ in 0..80 {
         cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
     }
+    (cluster, shell)
+}
 
-    shell.fails("plimsoll free --up-to oldest-records --yes", "of their leaders' records").await;
+/// Runs `free` until the backlog has saturated the follower again. Returns the start offset too.
+async fn start_refilled() -> (Cluster, Shell, i64) {
+    let (cluster, shell) = start_with_backlog().await;
+    shell.fails("plimsoll free --up-to oldest-records --yes", REFILLS).await;
     let start = shell.start_offset("t").await;
     assert!((1..40).contains(&start));
-
     until_directory(&cluster, 2, 0, "state", "saturated").await;
+    (cluster, shell, start)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_run_deletes_for_a_backlog_while_the_leader_has_room() {
+    let (cluster, shell, start) = start_refilled().await;
+    shell.fails("plimsoll free --up-to whole-topic --dry-run", REFILLS).await;
     shell.fails("plimsoll free --up-to whole-topic --yes", "of their leaders' records").await;
     assert_eq!(shell.start_offset("t").await, start);
 
-    // Now the follower is not the only replica without room.
     leave_free(disk(&cluster, 1), HIGH);
     until_directory(&cluster, 1, 0, "watermark_level", "high").await;
     shell.run("plimsoll free --up-to oldest-records --yes").await;
     assert!(shell.start_offset("t").await > start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_does_not_keep_free_from_a_follower_that_producers_need() {
+    let (cluster, shell, start) = start_refilled().await;
+    shell.ok("plimsoll config set topic/t min.insync.replicas=2 --yes").await;
+    shell.run("plimsoll free --up-to oldest-records --yes").await;
+    assert!(shell.start_offset("t").await > start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_run_deletes_for_the_watermark_of_a_follower_that_copies_its_backlog() {
+    let (cluster, shell) = start_with_backlog().await;
+    shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000").await;
+    shell.ok("plimsoll config set topic/t 'follower.replication.throttled.replicas=*'").await;
+    leave_free(disk(&cluster, 2), 64 * MIB);
+    until_directory(&cluster, 2, 0, "state", "online").await;
+    until_directory(&cluster, 2, 0, "watermark_level", "normal").await;
+    leave_free(disk(&cluster, 2), 15 * MIB);
+    until_directory(&cluster, 2, 0, "watermark_level", "critical").await;
+
+    shell.fails("plimsoll free --up-to all-records --yes --wait 1s", REFILLS).await;
+    assert_eq!(shell.start_offset("t").await, 0);
     cluster.stop().await;
 }
 

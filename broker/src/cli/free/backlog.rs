@@ -28,12 +28,12 @@ pub(super) async fn too_large(
         let (mut found, mut is_any_full) = (Vec::new(), false);
         for disk in disks::measure_brokers_of(admin, backlogs.keys()).await {
             let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
-            let room_bytes = if disk.was_catching_up {
-                0
-            } else if disk.is_full() {
-                BACKLOG_BYTES_MIN
-            } else {
+            let room_bytes = if !disk.is_full() {
                 disk.usable_bytes + disk.deleted_bytes
+            } else if disk.is_catching_up {
+                0
+            } else {
+                BACKLOG_BYTES_MIN
             };
             if places.contains(&disk.place) && bytes > room_bytes {
                 is_any_full |= disk.is_full();
@@ -47,11 +47,11 @@ pub(super) async fn too_large(
     }
 }
 
-/// Sets `is_refilled` for the directories that were saturated while they caught up, and still lack records of a leader
-/// that has room. If the leaders are short of space too, a deletion is not for the follower alone.
-pub(super) async fn find_refilled(admin: &Admin, disks: &mut [Disk]) -> anyhow::Result<()> {
+/// Marks the directories that catch up with a leader that has room: as refilled if they are saturated, and otherwise as
+/// relieved. If the leaders are short of space too, a deletion is not for the follower alone.
+pub(super) async fn mark(admin: &Admin, disks: &mut [Disk]) -> anyhow::Result<()> {
     let suspects =
-        Vec::from_iter(disks.iter().filter(|disk| disk.was_catching_up).map(|disk| disk.place.clone()));
+        Vec::from_iter(disks.iter().filter(|disk| disk.is_catching_up).map(|disk| disk.place.clone()));
     if suspects.is_empty() {
         return Ok(());
     }
@@ -60,7 +60,10 @@ pub(super) async fn find_refilled(admin: &Admin, disks: &mut [Disk]) -> anyhow::
     };
     let backlogs = measure(admin, &suspects, has_room).await?;
     for disk in disks {
-        disk.is_refilled = disk.was_catching_up && backlogs.get(&disk.place).is_some_and(|bytes| *bytes > 0);
+        if disk.is_catching_up && backlogs.get(&disk.place).is_some_and(|bytes| *bytes > 0) {
+            disk.is_refilled = disk.is_full();
+            disk.is_relieved = !disk.is_full();
+        }
     }
     Ok(())
 }

@@ -50,11 +50,10 @@ pub(super) struct Disk {
     pub(super) deleted_bytes: u64,
     /// Whether it has just come back online. Nothing more is then deleted for it unattended.
     pub(super) is_relieved: bool,
-    /// Whether it was saturated again before its followers had caught up.
+    /// Whether its followers have not caught up since it came back online, and producers can do without it.
     #[serde(skip)]
-    pub(super) was_catching_up: bool,
-    /// Whether a survey has found their backlog to be the cause. Nothing is deleted for that unattended.
-    #[serde(skip)]
+    pub(super) is_catching_up: bool,
+    /// Whether a survey has found it saturated by their backlog. Nothing is deleted for that unattended.
     pub(super) is_refilled: bool,
     pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) has_room_to_return: bool,
@@ -117,7 +116,7 @@ impl Disk {
                 needed_inodes: need.missing.inodes,
                 deleted_bytes: need.deleted_bytes,
                 is_relieved: measured.and_then(|it| it.shortage).is_some_and(|it| it.is_relieved),
-                was_catching_up: measured.and_then(|it| it.shortage).is_some_and(|it| it.was_catching_up),
+                is_catching_up: measured.and_then(|it| it.shortage).is_some_and(|it| it.is_catching_up),
                 is_refilled: false,
                 fill_bytes_per_second: measured.and_then(|it| it.forecast.fill_bytes_per_second),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),

@@ -29,6 +29,7 @@ const REPLANS_MAX: u32 = 100;
 const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
 /// The least wait for deleted records to leave the disk. A segment is split 30 s after it was last sent to a client.
 const DELETION_WAIT_MIN: Duration = Duration::from_secs(45);
+const REFILLS: &str = "it fills again as its replicas catch up";
 
 pub(super) struct Run<'a> {
     pub(super) free: &'a Free,
@@ -102,8 +103,11 @@ impl Run<'_> {
                     suggestion.command
                 ));
             }
-            failures
-                .extend(short.iter().map(|disk| (&disk.place, "the permitted options would not be enough")));
+            for disk in &short {
+                let reason =
+                    if disk.is_refilled { REFILLS } else { "the permitted options would not be enough" };
+                failures.add(&disk.place, reason);
+            }
             let held = self.survey.full().filter(|disk| disk.is_return_held);
             failures.extend(held.map(|disk| (&disk.place, "a hold would keep it saturated")));
             self.planned = steps.into_iter().cloned().collect();
@@ -122,7 +126,8 @@ impl Run<'_> {
 
     pub(super) async fn automatically(&mut self, risk_max: Risk) -> anyhow::Result<()> {
         let mut policy = Policy::new(risk_max, &self.survey.directories);
-        let were_full: Vec<_> = self.survey.full().map(|disk| disk.place.clone()).collect();
+        let were_full = self.survey.directories.iter().filter(|disk| disk.is_full() || disk.is_catching_up);
+        let were_full: Vec<_> = were_full.map(|disk| disk.place.clone()).collect();
         let mut looked_again_since = None;
         let mut replans = 0;
         loop {
@@ -204,10 +209,10 @@ impl Run<'_> {
             failures.add(
                 &disk.place,
                 format_args!(
-                    "it fills again as its replicas catch up: they still lack {} of their leaders' records. Enlarge \
-                     the disk, move replicas away, or trim their topics by {}",
+                    "{REFILLS}: they still lack {} of their leaders' records. Enlarge the disk, move replicas away, \
+                     or trim their topics by {}",
                     bytes(backlog_bytes),
-                    bytes(if disk.is_full() { backlog_bytes.max(disk.needed_bytes) } else { backlog_bytes })
+                    bytes(backlog_bytes + if disk.is_full() { disk.needed_bytes } else { 0 })
                 ),
             );
         }

@@ -90,7 +90,7 @@ impl Survey {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
-        backlog::find_refilled(admin, &mut survey.directories).await?;
+        backlog::mark(admin, &mut survey.directories).await?;
         let (facts, advised) = advice::gather(admin, &brokers, topics, largest, middles).await?;
 
         let mut remedies = Vec::new();
