@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
-use crate::lifecycle::placed::healthy_in_sync;
 use storage::{DirectoryStatus, State};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
 use super::relief::RELIEF_MAX;
+use crate::lifecycle::placed::healthy_in_sync;
 
 impl Pressure {
     /// See [`CatchUp::observe`].

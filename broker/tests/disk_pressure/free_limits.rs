@@ -203,7 +203,11 @@ async fn no_run_deletes_for_a_backlog_while_the_leader_has_room() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_does_not_keep_free_from_a_follower_that_producers_need() {
     let (cluster, shell, start) = start_refilled().await;
+    let is_refilled =
+        async || shell.json("plimsoll free --dry-run").await["directories"][1]["is_refilled"] == true;
+    assert!(is_refilled().await);
     shell.ok("plimsoll config set topic/t min.insync.replicas=2 --yes").await;
+    until("the follower knows that it is needed", async || !is_refilled().await).await;
     shell.run("plimsoll free --up-to oldest-records --yes").await;
     assert!(shell.start_offset("t").await > start);
     cluster.stop().await;
