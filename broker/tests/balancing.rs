@@ -303,15 +303,23 @@ async fn a_broker_that_returns_during_its_drain_is_cordoned() {
     cluster.stop().await;
 }
 
+fn hang(path: &str) -> Rule {
+    Rule::new("hang", Effect::Hang).on([Operation::Write]).at(path)
+}
+
+/// Starts a throttled move of `a-0` to broker 2, whose writes to that log hang.
+async fn start_stuck_move(cluster: &mut Cluster) {
+    fill(cluster, &["a"], &[1], 1).await;
+    cluster.member(2).disk.faults().add(hang("**/a-0/*.log")).unwrap();
+    cluster.configure((2, "a"), "leader.replication.throttled.replicas", "0:1").await;
+    run(cluster, "partition move a-0 --replicas 1,2").await.unwrap();
+    until("the move has begun", async || replicas(cluster, "a").await == [1, 2]).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_resumed_rebalance_does_not_wait_for_a_missing_acl() {
     let mut cluster = Cluster::start_with(2, |_| authorizer()).await;
-    fill(&cluster, &["a"], &[1], 1).await;
-    let hang = Rule::new("hang", Effect::Hang).on([Operation::Write]).at("**/a-0/*.log");
-    cluster.member(2).disk.faults().add(hang).unwrap();
-    cluster.configure((2, "a"), "leader.replication.throttled.replicas", "0:1").await;
-    run(&cluster, "partition move a-0 --replicas 1,2").await.unwrap();
-    until("the move has begun", async || replicas(&cluster, "a").await == [1, 2]).await;
+    start_stuck_move(&mut cluster).await;
     for acl in ["--operation all", "--operation alter-configs --deny"] {
         run(&cluster, &format!("acl add --principal User:ANONYMOUS --cluster {acl}")).await.unwrap();
     }
@@ -334,12 +342,7 @@ async fn read_until(child: &mut Child, text: &str) {
 #[ignore = "needs script"]
 async fn a_resumed_rebalance_waits_for_the_controller_on_a_terminal() {
     let mut cluster = Cluster::start(2).await;
-    fill(&cluster, &["a"], &[1], 1).await;
-    let hang = |path| Rule::new("hang", Effect::Hang).on([Operation::Write]).at(path);
-    cluster.member(2).disk.faults().add(hang("**/a-0/*.log")).unwrap();
-    cluster.configure((2, "a"), "leader.replication.throttled.replicas", "0:1").await;
-    run(&cluster, "partition move a-0 --replicas 1,2").await.unwrap();
-    until("the move has begun", async || replicas(&cluster, "a").await == [1, 2]).await;
+    start_stuck_move(&mut cluster).await;
 
     let mut script = Shell::new(cluster.address(1)).command("script");
     script.args(["--quiet", "--return", "--command", "plimsoll rebalance --timeout 4s", "/dev/null"]);
