@@ -151,14 +151,7 @@ async fn own_values(
 
 async fn alter(admin: &Admin, changes: &Changes) -> anyhow::Result<()> {
     let mut failures = Failures::default();
-    for (resource, result) in without_deleted(admin.alter_configs(changes, false).await) {
-        match result {
-            Ok(()) => {}
-            // This keeps its type, so that it is not retried.
-            Err(error) if error.is_unauthorized() => return Err(error).context(resource.to_string()),
-            Err(error) => failures.add(resource, error),
-        }
-    }
+    failures.keep("", without_deleted(admin.alter_configs(changes, false).await));
     failures.finish()
 }
 

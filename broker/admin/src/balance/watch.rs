@@ -12,8 +12,8 @@ use super::batch::{Move, Rooms};
 use super::run::Session;
 use super::survey::Measured;
 use super::throttle::without_deleted;
-use crate::client::{Error, Reassignment, Replica};
-use crate::terminal::{Failures, Progress, bytes, count, duration, list};
+use crate::client::{Reassignment, Replica};
+use crate::terminal::{Failures, Progress, bytes, count, duration, is_unauthorized, list};
 
 /// The minimum delay between polls. If polls are slow, as in a large cluster, the delay grows to four times the
 /// duration of the last poll.
@@ -82,7 +82,7 @@ impl Session<'_> {
                     progress.show(&remaining.describe(later));
                     remaining.likely_cause()
                 }
-                Err(error) if error.downcast_ref().is_some_and(Error::is_unauthorized) => return Err(error),
+                Err(error) if is_unauthorized(&error) => return Err(error),
                 Err(error) => {
                     progress.show(&format!("Waiting for the cluster: {error}"));
                     error.to_string()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use super::printable;
-use crate::client::Results;
+use crate::client::{Error, Results};
 
 /// The most failed items, such as topics, that are listed for one error message.
 const SUBJECTS_MAX: usize = 5;
@@ -18,6 +18,19 @@ const CAUSES_MAX: usize = 20;
 pub struct Failures {
     /// The names of the failed items, by error message.
     causes: BTreeMap<String, Vec<String>>,
+    /// Whether a request was refused for lack of an ACL.
+    is_unauthorized: bool,
+}
+
+/// The error of [`Failures::finish`].
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .0.lines().join("\n  "))]
+struct Failed(Failures);
+
+/// Whether `error` is for lack of an ACL, or is a list of failures with such a one.
+pub(crate) fn is_unauthorized(error: &anyhow::Error) -> bool {
+    error.downcast_ref().is_some_and(Error::is_unauthorized)
+        || error.downcast_ref().is_some_and(|Failed(failures)| failures.is_unauthorized)
 }
 
 impl Failures {
@@ -39,6 +52,7 @@ impl Failures {
 
     /// Adds the failures of `other`.
     pub fn merge(&mut self, other: Self) {
+        self.is_unauthorized |= other.is_unauthorized;
         for (cause, subjects) in other.causes {
             self.causes.entry(cause).or_default().extend(subjects);
         }
@@ -54,6 +68,7 @@ impl Failures {
     /// precedes each failed item's name.
     pub fn keep<K: Ord + Display, T>(&mut self, noun: &str, results: Results<K, T>) -> BTreeMap<K, T> {
         let kept = results.into_iter().filter_map(|(subject, result)| {
+            self.is_unauthorized |= result.as_ref().is_err_and(Error::is_unauthorized);
             let value = self.check(format!("{noun} {subject}").trim_start(), result)?;
             Some((subject, value))
         });
@@ -88,15 +103,15 @@ impl Failures {
     /// # Errors
     /// If anything has failed.
     pub fn finish(self) -> anyhow::Result<()> {
-        anyhow::ensure!(self.is_empty(), "{}", self.lines().join("\n  "));
-        Ok(())
+        if self.is_empty() { Ok(()) } else { Err(Failed(self).into()) }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::ResponseError;
+
     use super::*;
-    use crate::client::Error;
 
     #[test]
     fn subjects_with_one_cause_share_a_line() {
@@ -107,5 +122,16 @@ mod tests {
 
         let message = failures.finish().unwrap_err().to_string();
         assert_eq!(message, "group a\\n: gone\n  1, 2, 3, 4, 5 and 2 more: the partition has no leader");
+    }
+
+    #[test]
+    fn a_missing_acl_is_recognized_among_other_failures() {
+        let denied = Error::Refused { code: ResponseError::TopicAuthorizationFailed, message: None };
+        for (error, expected) in [(denied, true), (Error::Omitted, false)] {
+            let (mut all, mut some) = (Failures::default(), Failures::default());
+            some.keep::<_, ()>("topic", [("a", Err(error)), ("b", Err(Error::NoLeader))].into());
+            all.merge(some);
+            assert_eq!(is_unauthorized(&all.finish().unwrap_err().context("reading")), expected);
+        }
     }
 }

@@ -14,6 +14,7 @@ mod text;
 
 pub use consent::{Consent, ask, is_interactive};
 pub use failures::Failures;
+pub(crate) use failures::is_unauthorized;
 pub use output::Output;
 pub(crate) use password::read_password;
 pub use print::{output_error, write_stderr, write_stdout};
