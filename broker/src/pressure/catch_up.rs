@@ -23,14 +23,18 @@ impl Pressure {
     }
 
     /// Whether a partition lacks `min.insync.replicas` without this directory. Internal topics do not count, because a
-    /// saturated directory still takes their records.
+    /// saturated directory still takes their records. Nor does a partition that waits for another replica to lead it.
     pub(super) fn is_needed_for_writes(&self, id: DirectoryId) -> bool {
         let image = self.image();
         self.logs.partitions().into_iter().filter(|log| log.directory() == id).any(|log| {
             let name = log.topic_partition();
             let Some(partition) = image.partition(log.topic_id(), name.partition) else { return false };
             let (_, min_isr) = self.replicas.topic_config(name.topic.as_str(), &image);
+            let candidates = [&partition.isr, &partition.eligible, &partition.last_eligible];
+            let may_have_leader =
+                partition.leader.is_some() || candidates.iter().any(|ids| ids.contains(&self.node_id));
             !name.topic.is_internal()
+                && may_have_leader
                 && healthy_in_sync(&image, partition, self.node_id) < min_isr.min(partition.replicas.len())
         })
     }

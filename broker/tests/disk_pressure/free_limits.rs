@@ -3,7 +3,8 @@
 use kafka_protocol::messages::JoinGroupRequest;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::protocol::StrBytes;
-use quotafs::fault::{Effect, Operation, Rule};
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 use serde_json::json;
 
 use super::support::*;
@@ -164,25 +165,34 @@ async fn the_keys_of_a_compacted_topic_go_only_after_the_records_of_a_log() {
     cluster.stop().await;
 }
 
-/// Two brokers, of which the follower is saturated and lacks 20 MB.
-async fn start_with_backlog() -> (Cluster, Shell) {
-    let cluster = start(2).await;
-    let shell = Shell::new(cluster.address(1));
-    write(&cluster, "t", &[1, 2], 16).await;
-    saturate_follower(&cluster).await;
+/// Saturates broker 2, and makes it lack 20 MB of `t`.
+async fn leave_backlog(cluster: &Cluster, segments: usize) {
+    write(cluster, "t", &[1, 2], segments).await;
+    saturate_follower(cluster).await;
     for _ in 0..80 {
         cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
     }
+}
+
+/// Trims `topic` with `free`, after which the backlog saturates broker 2 again. Returns the start offset.
+async fn refill(cluster: &Cluster, shell: &Shell, topic: &str) -> i64 {
+    shell.fails(&format!("plimsoll free --up-to oldest-records --topic {topic} --yes"), REFILLS).await;
+    let start = shell.start_offset(topic).await;
+    assert!((1..40).contains(&start));
+    until_directory(cluster, 2, 0, "state", "saturated").await;
+    start
+}
+
+async fn start_with_backlog() -> (Cluster, Shell) {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    leave_backlog(&cluster, 16).await;
     (cluster, shell)
 }
 
-/// Runs `free` until the backlog has saturated the follower again. Returns the start offset too.
 async fn start_refilled() -> (Cluster, Shell, i64) {
     let (cluster, shell) = start_with_backlog().await;
-    shell.fails("plimsoll free --up-to oldest-records --yes", REFILLS).await;
-    let start = shell.start_offset("t").await;
-    assert!((1..40).contains(&start));
-    until_directory(&cluster, 2, 0, "state", "saturated").await;
+    let start = refill(&cluster, &shell, "t").await;
     (cluster, shell, start)
 }
 
@@ -197,6 +207,68 @@ async fn no_run_deletes_for_a_backlog_while_the_leader_has_room() {
     until_directory(&cluster, 1, 0, "watermark_level", "high").await;
     shell.run("plimsoll free --up-to oldest-records --yes").await;
     assert!(shell.start_offset("t").await > start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_run_deletes_for_a_backlog_that_cannot_be_measured() {
+    let (cluster, shell, start) = start_refilled().await;
+    for broker in [1, 2] {
+        let no_descriptor = Rule::new("no-descriptor", Effect::Errno(ErrorNumber(Errno::MFILE)));
+        let faults = disk(&cluster, broker).faults();
+        faults.add(no_descriptor.on([Operation::Opendir]).at("**/t-0")).unwrap();
+        for consent in ["--dry-run", "--yes"] {
+            shell.fails(&format!("plimsoll free --up-to whole-topic {consent}"), REFILLS).await;
+        }
+        faults.clear();
+    }
+    assert_eq!(shell.start_offset("t").await, start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_run_deletes_other_topics_for_the_backlog_of_a_hidden_one() {
+    let cluster = Cluster::start_with(2, |_| [settings(), authorizer()].concat()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "visible", &[1, 2], 32).await;
+    leave_backlog(&cluster, 1).await;
+    let start = refill(&cluster, &shell, "visible").await;
+    shell.ok("plimsoll acl add --principal User:other --operation all --topic t").await;
+
+    shell.fails("plimsoll free --up-to all-records --yes", REFILLS).await;
+    assert_eq!(shell.start_offset("visible").await, start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_run_deletes_for_a_backlog_because_another_partition_has_no_leader() {
+    let mut cluster = start(3).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "side", &[3, 2], 1).await;
+    shell.ok("plimsoll hold reassignment").await;
+    leave_backlog(&cluster, 16).await;
+    let start = refill(&cluster, &shell, "t").await;
+    cluster.until_partition("the follower is not in sync", "side", |it| it.isr_nodes.len() == 1).await;
+    cluster.stop_member(3).await;
+    cluster.until_partition("the partition has no leader", "side", |it| it.leader_id.0 == -1).await;
+
+    shell.fails("plimsoll free --up-to all-records --yes", REFILLS).await;
+    assert_eq!(shell.start_offset("t").await, start);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refilled_follower_does_not_keep_free_from_other_directories() {
+    let (mut cluster, shell, start) = start_refilled().await;
+    cluster.add_member(3, &cluster.id(), settings()).await;
+    write(&cluster, "other", &[3], 16).await;
+    shell.ok("plimsoll hold reassignment").await;
+    leave_free(disk(&cluster, 3), HIGH);
+    until_directory(&cluster, 3, 0, "watermark_level", "high").await;
+
+    shell.fails("plimsoll free --up-to oldest-records --yes", REFILLS).await;
+    assert!(shell.start_offset("other").await > 0);
+    assert_eq!(shell.start_offset("t").await, start);
     cluster.stop().await;
 }
 

@@ -24,7 +24,7 @@ pub(super) async fn too_large(
 ) -> anyhow::Result<Vec<(Disk, u64)>> {
     let started = Instant::now();
     loop {
-        let backlogs = measure(admin, places, |_| true).await?;
+        let backlogs = measure(admin, places).await?;
         let (mut found, mut is_any_full) = (Vec::new(), false);
         for disk in disks::measure_brokers_of(admin, backlogs.keys()).await {
             let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
@@ -47,34 +47,9 @@ pub(super) async fn too_large(
     }
 }
 
-/// Marks the directories that catch up with a leader that has room: as refilled if they are saturated, and otherwise as
-/// relieved. If the leaders are short of space too, a deletion is not for the follower alone.
-pub(super) async fn mark(admin: &Admin, disks: &mut [Disk]) -> anyhow::Result<()> {
-    let suspects =
-        Vec::from_iter(disks.iter().filter(|disk| disk.is_catching_up).map(|disk| disk.place.clone()));
-    if suspects.is_empty() {
-        return Ok(());
-    }
-    let has_room = |leader: &Place| {
-        disks.iter().any(|disk| disk.place == *leader && !disk.is_full() && !disk.is_short())
-    };
-    let backlogs = measure(admin, &suspects, has_room).await?;
-    for disk in disks {
-        if disk.is_catching_up && backlogs.get(&disk.place).is_some_and(|bytes| *bytes > 0) {
-            disk.is_refilled = disk.is_full();
-            disk.is_relieved = !disk.is_full();
-        }
-    }
-    Ok(())
-}
-
 /// For each directory with replicas outside the ISR on the brokers of `places`, the size of the records that those
-/// lack. `counts` selects the leaders by their directory.
-async fn measure(
-    admin: &Admin,
-    places: &[Place],
-    counts: impl Fn(&Place) -> bool,
-) -> anyhow::Result<HashMap<Place, u64>> {
+/// lack.
+async fn measure(admin: &Admin, places: &[Place]) -> anyhow::Result<HashMap<Place, u64>> {
     let brokers = BTreeSet::from_iter(places.iter().map(|place| BrokerId(place.broker)));
     let topics = admin.all_topics().await?;
     let mut backlogs = HashMap::new();
@@ -102,9 +77,6 @@ async fn measure(
             let ends = replicas.iter().map(|(name, own)| (name, own.high_watermark));
             for whole in usage(admin, leader, ends).await {
                 let Some(own) = replicas.get(&whole.name()) else { continue };
-                if !counts(&Place { broker: leader.0, path: whole.directory.clone() }) {
-                    continue;
-                }
                 let place = Place { broker: broker.0, path: own.directory.clone() };
                 *backlogs.entry(place).or_default() +=
                     whole.size_bytes() - whole.bytes_before(own.high_watermark);

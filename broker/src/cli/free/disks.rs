@@ -18,6 +18,8 @@ use crate::cli::describe;
 use crate::pressure::advice::usage::Freed;
 use crate::pressure::report::ProcessedLogs;
 
+const SATURATED: &str = "saturated";
+
 /// Identifies a log directory by broker id and path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize)]
 pub(super) struct Place {
@@ -48,12 +50,13 @@ pub(super) struct Disk {
     /// The bytes of deleted and expired records that are still on the disk. It is measured only if the directory is
     /// saturated or past its high watermark.
     pub(super) deleted_bytes: u64,
-    /// Whether it has just come back online. Nothing more is then deleted for it unattended.
+    /// Whether it has just come back online, or is online and catching up. Nothing more is then deleted for it
+    /// unattended.
     pub(super) is_relieved: bool,
     /// Whether its followers have not caught up since it came back online, and producers can do without it.
     #[serde(skip)]
     pub(super) is_catching_up: bool,
-    /// Whether a survey has found it saturated by their backlog. Nothing is deleted for that unattended.
+    /// Whether it was saturated again while they caught up. Nothing is deleted for that unattended.
     pub(super) is_refilled: bool,
     pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) has_room_to_return: bool,
@@ -73,7 +76,7 @@ pub(super) struct Disk {
 
 impl Disk {
     pub(super) fn is_full(&self) -> bool {
-        self.state == "saturated"
+        self.state == SATURATED
     }
 
     pub(super) const fn needed(&self) -> Freed {
@@ -105,6 +108,9 @@ impl Disk {
         let disks = broker.report.directories.iter().map(|directory| {
             let measured = broker.pressure_of(directory);
             let need = broker.need_of(directory);
+            let shortage = measured.and_then(|it| it.shortage);
+            let is_catching_up = shortage.is_some_and(|it| it.is_catching_up);
+            let is_full = directory.state == SATURATED;
             Self {
                 place: Place { broker: broker.report.broker, path: directory.path.clone() },
                 state: directory.state.clone(),
@@ -115,9 +121,9 @@ impl Disk {
                 needed_bytes: need.missing.bytes,
                 needed_inodes: need.missing.inodes,
                 deleted_bytes: need.deleted_bytes,
-                is_relieved: measured.and_then(|it| it.shortage).is_some_and(|it| it.is_relieved),
-                is_catching_up: measured.and_then(|it| it.shortage).is_some_and(|it| it.is_catching_up),
-                is_refilled: false,
+                is_relieved: shortage.is_some_and(|it| it.is_relieved) || (is_catching_up && !is_full),
+                is_catching_up,
+                is_refilled: is_catching_up && is_full,
                 fill_bytes_per_second: measured.and_then(|it| it.forecast.fill_bytes_per_second),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
                 is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),

@@ -15,7 +15,8 @@ const GAIN_BYTES_MIN: u64 = 1 << 20;
 
 pub(super) struct Policy {
     risk_max: Risk,
-    /// If any directory was full at the start, the only goal is to bring the full ones back online.
+    /// If any directory was full at the start, the only goal is to bring the full ones back online. A refilled one does
+    /// not count, because it may stay full for an hour.
     was_any_full: bool,
     pub(super) allowances: Allowances,
     taken: Vec<Invocation>,
@@ -26,7 +27,7 @@ impl Policy {
     pub(super) fn new(risk_max: Risk, disks: &[Disk]) -> Self {
         Self {
             risk_max,
-            was_any_full: disks.iter().any(Disk::is_full),
+            was_any_full: disks.iter().any(|disk| disk.is_full() && !disk.is_refilled),
             allowances: Allowances::default(),
             taken: Vec::new(),
             awaited: HashSet::new(),

@@ -176,6 +176,8 @@ impl Run<'_> {
             self.look_at_largest().await?;
             self.show(true);
         }
+        // The size of its backlog is unknown if a leader is silent, or an ACL hides a topic.
+        self.ensure_none(|disk| policy.must_get_space(disk) && disk.is_refilled, REFILLS)?;
         if risk_max >= Risk::OldestRecords {
             let is_in_vain =
                 |disk: &Disk| disk.is_full_without_logs && (disk.is_full() || policy.must_get_space(disk));

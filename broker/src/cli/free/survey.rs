@@ -9,7 +9,6 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use super::allowance::Allowances;
-use super::backlog;
 use super::disks::{self, Disk, Place};
 use super::merge::{Merged, merge};
 use crate::cli::advice::{self, Style, Suggestion};
@@ -90,7 +89,6 @@ impl Survey {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
-        backlog::mark(admin, &mut survey.directories).await?;
         let (facts, advised) = advice::gather(admin, &brokers, topics, largest, middles).await?;
 
         let mut remedies = Vec::new();
