@@ -51,7 +51,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub(crate) use contents::write_real_stderr;
 pub(crate) use filter::forbid_real_system_calls;
 pub(crate) use random::seed_randomness;
-pub(crate) use threads::{real_futex, spawn_thread};
+pub(crate) use threads::{await_real_exit, real_futex, spawn_thread};
 
 /// Looks up the function `name`, which ends in NUL, once. It takes no lock, because that would call `syscall`.
 fn real_address(known: &AtomicUsize, name: &'static str) -> usize {

@@ -2,7 +2,7 @@
 
 use std::ffi::c_void;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
 
 use libc::{c_int, c_long, pthread_attr_t, pthread_t};
 
@@ -17,6 +17,9 @@ type Arguments = [c_long; 6];
 /// glibc runs the destructors of thread-specific values in this many rounds.
 const DESTRUCTOR_ROUNDS: usize = 4;
 
+/// The real id of a thread that has had its last turn and may still be exiting, or 0.
+static EXITING: AtomicI32 = AtomicI32::new(0);
+
 struct NewThread {
     thread: Caller,
     main: Box<dyn FnOnce()>,
@@ -27,6 +30,24 @@ pub(crate) fn real_futex(word: &AtomicU32, operation: c_int, value: u32) {
         [word.as_ptr() as c_long, (operation | libc::FUTEX_PRIVATE_FLAG).into(), value.into(), 0, 0, 0];
     // SAFETY: the word outlives the call, which has no other pointer.
     unsafe { real_syscall(libc::SYS_futex, arguments) };
+}
+
+/// Waits until the thread that ended last has really exited. Only then does the C library reuse its stack. Maps are
+/// keyed by addresses in stacks, so a late exit would move later allocations.
+pub(crate) fn await_real_exit() {
+    let thread = EXITING.swap(0, Ordering::Relaxed);
+    if thread == 0 {
+        return;
+    }
+    // SAFETY: the call has no arguments.
+    let process = unsafe { real_syscall(libc::SYS_getpid, [0; 6]) };
+    let pause = libc::timespec { tv_sec: 0, tv_nsec: 50_000 };
+    let sleep = [libc::CLOCK_MONOTONIC.into(), 0, &raw const pause as c_long, 0, 0, 0];
+    // SAFETY: signal 0 only tests whether the thread exists.
+    while unsafe { real_syscall(libc::SYS_tgkill, [process, thread.into(), 0, 0, 0, 0]) } == 0 {
+        // SAFETY: `pause` outlives the call, which has no other pointer.
+        unsafe { real_syscall(libc::SYS_clock_nanosleep, sleep) };
+    }
 }
 
 unsafe fn real_syscall(number: c_long, [a, b, c, d, e, f]: Arguments) -> c_long {
@@ -113,6 +134,8 @@ extern "C" fn end_after_destructors(rounds_left: *mut c_void) {
 
     extern "C" fn next_round(rounds_left: *mut c_void) {
         if rounds_left.addr() == 1 {
+            // SAFETY: the call has no arguments.
+            EXITING.store(unsafe { real_syscall(libc::SYS_gettid, [0; 6]) } as i32, Ordering::Relaxed);
             threads::end()
         } else {
             end_after_destructors(rounds_left.wrapping_byte_sub(1))

@@ -9,7 +9,7 @@ use std::task::{Poll, Waker};
 
 use super::process::ProcessId;
 use super::{Kernel, MachineId, clock, watchdog, with};
-use crate::c_library::{heap, real_futex};
+use crate::c_library::{await_real_exit, heap, real_futex};
 use crate::trace;
 
 pub(crate) type ThreadId = usize;
@@ -75,6 +75,7 @@ impl Gate {
         while self.0.swap(0, Ordering::Acquire) == 0 {
             real_futex(&self.0, libc::FUTEX_WAIT, 0);
         }
+        await_real_exit();
     }
 }
 
