@@ -4,14 +4,18 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::{StreamExt as _, stream};
 use wire::ids::DirectoryId;
 
 use super::LogManager;
 use super::directory_kind::DirectoryKind;
-use crate::FileError;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State};
 use crate::log::{PendingDeletions, io};
+use crate::{FileError, PartitionLog};
+
+/// On a busy machine, the job for a log waits far longer for a thread than it runs.
+const MEASURED_AT_ONCE: usize = 32;
 
 impl LogManager {
     /// Measures the deletions under way in a log directory and in those that share its space, and then its free space
@@ -38,17 +42,24 @@ impl LogManager {
     }
 
     async fn pending_deletions_in(&self, directory: &Arc<LogDirectory>) -> Option<PendingDeletions> {
-        let mut pending = PendingDeletions::default();
-        for log in self.logs.current.within(directory) {
+        let measure = |log: PartitionLog| {
             let directory = Arc::clone(directory);
             let is_configured = log.is_configured();
-            let measured = log.administer(move |log| {
-                let is_saturated = directory.state() == State::Saturated;
-                let split_budget = is_saturated.then(|| directory.split_budget());
-                log.pending_deletions(is_configured.then(now_ms), split_budget)
-            });
+            async move {
+                log.administer(move |log| {
+                    let is_saturated = directory.state() == State::Saturated;
+                    let split_budget = is_saturated.then(|| directory.split_budget());
+                    log.pending_deletions(is_configured.then(now_ms), split_budget)
+                })
+                .await
+            }
+        };
+        let mut measuring =
+            stream::iter(self.logs.current.within(directory)).map(measure).buffer_unordered(MEASURED_AT_ONCE);
+        let mut pending = PendingDeletions::default();
+        while let Some(measured) = measuring.next().await {
             // A log that has been closed meanwhile is deleted or moved, and is counted below.
-            pending += measured.await.unwrap_or_default();
+            pending += measured.unwrap_or_default();
         }
         let path = directory.path.clone();
         pending += directory.run(Access::Administer, move || deleted_logs(&path)).await?.ok()?;
