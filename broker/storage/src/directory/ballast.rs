@@ -106,10 +106,12 @@ impl Ballast {
         io::size_bytes(&self.path()).is_ok_and(|bytes| bytes == 0)
     }
 
-    /// Writes and syncs a ballast of `size_bytes`, unless it already exists. After an error, there is none.
+    /// Writes and syncs a ballast of `size_bytes`, unless it already exists. After an error, there is none. A
+    /// truncated file stays, because it stands in for the saturation marker.
     pub(super) fn hold(&self, size_bytes: u64) -> Result<(), FileError> {
+        let give_up = if self.is_truncated() { io::truncate } else { io::remove };
         let held = self.hold_inodes().and_then(|()| self.hold_bytes(size_bytes));
-        held.inspect_err(|_| drop(io::remove(&self.path()).and(self.release_inodes())))?;
+        held.inspect_err(|_| drop(give_up(&self.path()).and(self.release_inodes())))?;
         io::sync_dir(&self.directory)
     }
 

@@ -101,6 +101,10 @@ fn a_directory_that_had_no_space_to_rename_its_ballast_starts_saturated() {
     fill(&directory);
     drop(directory);
     std::fs::write(disk.path().join("more"), vec![1; 2 * MIB as usize]).unwrap();
+    // There is no room for another marker either.
+    disk.set_quota(disk.status().unwrap().mount.used_bytes).unwrap();
+    let no_file = Rule::new("no-file", Effect::Errno(ErrorNumber(Errno::NOSPC)));
+    disk.faults().add(no_file.on([Operation::Create])).unwrap();
     for _ in 0..2 {
         assert_eq!(open(disk.path(), &config(BallastFailure::Shutdown)).unwrap().state(), State::Saturated);
     }
