@@ -197,6 +197,23 @@ async fn start_refilled() -> (Cluster, Shell, i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_foresees_whether_a_backlog_fits() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    let dry_run = "plimsoll free --up-to oldest-records --dry-run";
+    write(&cluster, "t", &[1, 2], 16).await;
+    saturate_follower(&cluster).await;
+    cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
+    shell.ok(dry_run).await;
+
+    for _ in 0..80 {
+        cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
+    }
+    shell.fails(dry_run, "they would lack").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_run_deletes_for_a_backlog_while_the_leader_has_room() {
     let (cluster, shell, start) = start_refilled().await;
     shell.fails("plimsoll free --up-to whole-topic --dry-run", REFILLS).await;

@@ -7,9 +7,11 @@ use admin::client::Admin;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::disks::{self, Disk, Place};
+use super::survey::{Choice, UnderWay};
 use super::watch::POLL_INTERVAL;
 use crate::api::broker::log_dirs::UsageQuery;
 use crate::cli::broker_client::BrokerClient;
+use crate::pressure::advice::Action;
 use crate::pressure::advice::usage::ReplicaUsage;
 
 /// A smaller backlog is not named as the reason why a directory is full.
@@ -24,7 +26,7 @@ pub(super) async fn too_large(
 ) -> anyhow::Result<Vec<(Disk, u64)>> {
     let started = Instant::now();
     loop {
-        let backlogs = measure(admin, places).await?;
+        let backlogs = measure(admin, places, |_| Some(0)).await?;
         let (mut found, mut is_any_full) = (Vec::new(), false);
         for disk in disks::measure_brokers_of(admin, backlogs.keys()).await {
             let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
@@ -47,9 +49,57 @@ pub(super) async fn too_large(
     }
 }
 
+/// Returns those of the `full` directories that would have no room for what their replicas lack after `steps` and
+/// `work`, each with that many bytes. The ballast counts as room, because a saturated directory reports no size for it.
+pub(super) async fn would_be_too_large<'a>(
+    admin: &Admin,
+    full: Vec<&'a Disk>,
+    steps: &[&Choice],
+    work: &[UnderWay],
+) -> anyhow::Result<Vec<(&'a Disk, u64)>> {
+    if full.is_empty() {
+        return Ok(Vec::new());
+    }
+    let start_after = |name: &TopicPartition| {
+        if work.iter().any(|work| work.topic == name.topic.as_str()) {
+            return None;
+        }
+        let mut start = 0;
+        for step in steps.iter().filter(|step| step.suggestion.topic == name.topic.as_str()) {
+            match &step.suggestion.action {
+                Action::Trim(trim) => {
+                    start = trim.offsets.get(&name.partition).map_or(start, |it| start.max(*it))
+                }
+                Action::Move { partition, .. } | Action::CancelMove { partition }
+                    if *partition != name.partition => {}
+                _ => return None,
+            }
+        }
+        Some(start)
+    };
+    let places: Vec<_> = full.iter().map(|disk| disk.place.clone()).collect();
+    let backlogs = measure(admin, &places, start_after).await?;
+
+    let gains = steps.iter().flat_map(|step| &step.directories).chain(work.iter().map(|work| &work.gain));
+    let mut found = Vec::new();
+    for disk in full {
+        let freed_bytes: u64 =
+            gains.clone().filter(|it| it.place == disk.place).map(|it| it.freed_bytes).sum();
+        let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
+        if bytes > disk.usable_bytes + disk.deleted_bytes + freed_bytes {
+            found.push((disk, bytes));
+        }
+    }
+    Ok(found)
+}
+
 /// For each directory with replicas outside the ISR on the brokers of `places`, the size of the records that those
-/// lack.
-async fn measure(admin: &Admin, places: &[Place]) -> anyhow::Result<HashMap<Place, u64>> {
+/// lack. `start_of` gives the offset from which a partition's records count, or `None` to leave it out.
+async fn measure(
+    admin: &Admin,
+    places: &[Place],
+    start_of: impl Fn(&TopicPartition) -> Option<i64>,
+) -> anyhow::Result<HashMap<Place, u64>> {
     let brokers = BTreeSet::from_iter(places.iter().map(|place| BrokerId(place.broker)));
     let topics = admin.all_topics().await?;
     let mut backlogs = HashMap::new();
@@ -67,19 +117,19 @@ async fn measure(admin: &Admin, places: &[Place]) -> anyhow::Result<HashMap<Plac
             continue;
         }
 
-        let mut by_leader = BTreeMap::<BrokerId, HashMap<TopicPartition, ReplicaUsage>>::new();
+        let mut by_leader = BTreeMap::<BrokerId, HashMap<TopicPartition, (Place, i64)>>::new();
         for own in usage(admin, broker, leaders.keys().map(|name| (*name, 0))).await {
-            if let Some(leader) = leaders.get(&own.name()) {
-                by_leader.entry(*leader).or_default().insert(own.name(), own);
+            let name = own.name();
+            if let Some((leader, start)) = leaders.get(&name).zip(start_of(&name)) {
+                let place = Place { broker: broker.0, path: own.directory };
+                by_leader.entry(*leader).or_default().insert(name, (place, own.high_watermark.max(start)));
             }
         }
         for (leader, replicas) in by_leader {
-            let ends = replicas.iter().map(|(name, own)| (name, own.high_watermark));
+            let ends = replicas.iter().map(|(name, (_, end))| (name, *end));
             for whole in usage(admin, leader, ends).await {
-                let Some(own) = replicas.get(&whole.name()) else { continue };
-                let place = Place { broker: broker.0, path: own.directory.clone() };
-                *backlogs.entry(place).or_default() +=
-                    whole.size_bytes() - whole.bytes_before(own.high_watermark);
+                let Some((place, end)) = replicas.get(&whole.name()) else { continue };
+                *backlogs.entry(place.clone()).or_default() += whole.size_bytes() - whole.bytes_before(*end);
             }
         }
     }

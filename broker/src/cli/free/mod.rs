@@ -88,7 +88,7 @@ impl Free {
         let before = run.survey.directories.clone();
         let was_full = run.survey.full().next().is_some();
         let result = match risk_max {
-            _ if self.consent.is_dry_run() => run.rehearse(risk_max),
+            _ if self.consent.is_dry_run() => run.rehearse(risk_max).await,
             Some(risk_max) => run.automatically(risk_max).await,
             None if is_interactive() => run.interactively(was_full).await,
             None => run.show_only(),

@@ -80,7 +80,7 @@ impl Run<'_> {
 
     /// Lists the options. With a `risk_max`, it also lists the steps that would be taken, and fails if they are not
     /// enough.
-    pub(super) fn rehearse(&mut self, risk_max: Option<Risk>) -> anyhow::Result<()> {
+    pub(super) async fn rehearse(&mut self, risk_max: Option<Risk>) -> anyhow::Result<()> {
         self.survey
             .options
             .retain(|choice| risk_max.is_none_or(|risk_max| choice.suggestion.risk <= risk_max));
@@ -106,6 +106,16 @@ impl Run<'_> {
             for disk in &short {
                 let reason =
                     if disk.is_refilled { REFILLS } else { "the permitted options would not be enough" };
+                failures.add(&disk.place, reason);
+            }
+            let is_short = |disk: &Disk| short.iter().any(|it| it.place == disk.place);
+            let returning =
+                self.survey.full().filter(|disk| !disk.is_return_held && !is_short(disk)).collect();
+            for (disk, lacking) in
+                backlog::would_be_too_large(self.admin, returning, &steps, under_way).await?
+            {
+                let reason =
+                    format_args!("{REFILLS}: they would lack {} of their leaders' records", bytes(lacking));
                 failures.add(&disk.place, reason);
             }
             let held = self.survey.full().filter(|disk| disk.is_return_held);
