@@ -17,6 +17,7 @@ use metadata::PartitionImage;
 use metadata::controller::{LOG_REPORT_FEATURE, REPLICA_LIMIT_FEATURE, replica_limit_level};
 use storage::DirectoryStatus;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 use wire::ids::{BrokerEpoch, DirectoryId, Offset};
@@ -36,6 +37,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The timeout of ElectLeaders.
 const ELECTION_MS: i32 = 5000;
+
+/// How long the fetched metadata may lag behind a change of directories that the controller has confirmed.
+const METADATA_LAG_MAX: Duration = Duration::from_secs(5);
 
 /// Plimsoll-specific features in the broker's registration. Each range includes level 0, so that a controller that
 /// does not know the feature still accepts the broker.
@@ -85,18 +89,33 @@ enum RequestError {
     Refused(ResponseError),
 }
 
+/// The purpose of a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Heartbeat {
+    /// Reports the broker's whole state.
+    Report,
+    /// Keeps the session while another request has yet to succeed. It does not report full directories, and does not
+    /// ask to unfence the broker.
+    KeepAlive,
+}
+
 /// The task that sends the broker's registrations and heartbeats. Using a single task keeps them in order.
 #[derive(Debug)]
 pub(super) struct Registrar {
     config: LifecycleConfig,
     identity: Arc<Identity>,
     controllers: Arc<Controllers>,
+    /// The controller handles a connection's requests one by one, so heartbeats have a connection of their own.
+    heartbeats: Controllers,
+    heartbeat_sent_at: Instant,
     directories: watch::Receiver<Vec<DirectoryStatus>>,
     metadata: watch::Receiver<Metadata>,
     ready: watch::Receiver<bool>,
     broker_status: watch::Sender<BrokerStatus>,
     /// The directory ids that the controller considers online.
     registered: HashSet<DirectoryId>,
+    /// When the controller last confirmed a change of `registered`.
+    registered_at: Instant,
     /// Whether partitions may still be leaderless after a log directory has come back online.
     has_leaderless: bool,
 }
@@ -115,12 +134,15 @@ impl Registrar {
         Self {
             config,
             identity,
+            heartbeats: controllers.apart(),
+            heartbeat_sent_at: Instant::now(),
             controllers,
             directories,
             metadata,
             ready,
             broker_status,
             registered,
+            registered_at: Instant::now(),
             has_leaderless: false,
         }
     }
@@ -194,18 +216,55 @@ impl Registrar {
             // is always rejected.
             return Ok(self.controllers.call(self.registration(&HashSet::new())).await.map(drop)?);
         }
+        self.read_registration();
         let directories = self.directories();
         if self.state() != State::Registering && !self.registered.is_disjoint(&directories.impaired) {
-            self.open_reserves(&directories).await?;
-            self.heartbeat(&directories).await?;
+            match self.open_reserves(&directories).await {
+                Ok(()) => {}
+                // Waiting would keep the other partitions from their healthy replicas.
+                Err(RequestError::Refused(error)) if !error.is_retriable() => {
+                    tracing::warn!(%error, "cannot keep the partitions of a full log directory online");
+                }
+                Err(error) => return self.keep_alive(&directories).await.and(Err(error)),
+            }
+            self.heartbeat(&directories, Heartbeat::Report).await?;
         }
+        let mut requested = Ok(());
         if self.state() == State::Registering || !directories.usable.is_subset(&self.registered) {
             self.has_leaderless = self.state() == State::Serving;
-            self.register(&directories.usable).await?;
+            requested = self.register(&directories.usable).await;
         } else if self.state() == State::Serving {
-            self.elect_leaderless().await?;
+            requested = self.elect_leaderless().await;
         }
-        self.heartbeat(&directories).await
+        match requested {
+            Ok(()) => self.heartbeat(&directories, Heartbeat::Report).await,
+            Err(error) => self.keep_alive(&directories).await.and(Err(error)),
+        }
+    }
+
+    /// Takes the registered directories from the metadata, because a request that timed out may still take effect,
+    /// even after a later one.
+    fn read_registration(&mut self) {
+        let metadata = self.metadata.borrow();
+        if metadata.offset < metadata.committed || self.registered_at.elapsed() < METADATA_LAG_MAX {
+            return;
+        }
+        // A registration has no directories below metadata.version 3.7-IV2.
+        if let Some(broker) = metadata.image.broker(self.config.node_id)
+            && Some(broker.epoch) == self.broker_status.borrow().epoch
+            && !broker.directories.is_empty()
+        {
+            self.registered = broker.directories.iter().copied().collect();
+        }
+    }
+
+    /// Sends a heartbeat between other requests, if one is due.
+    async fn keep_alive(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
+        let is_due = self.heartbeat_sent_at.elapsed() >= self.config.heartbeat_interval;
+        if is_due && self.state() != State::Registering {
+            self.heartbeat(directories, Heartbeat::KeepAlive).await?;
+        }
+        Ok(())
     }
 
     /// Requests elections for leaderless partitions that this broker could lead. Apache Kafka's controllers do not
@@ -251,14 +310,20 @@ impl Registrar {
         if filled.is_empty() {
             return Ok(());
         }
-        let reserves = filled.iter().map(|id| id.reserve());
-        self.register(&self.registered.iter().copied().chain(reserves).collect()).await?;
+        let reserves: HashSet<_> = filled.iter().map(|id| id.reserve()).collect();
+        if !reserves.is_subset(&self.registered) {
+            self.register(&(&self.registered | &reserves)).await?;
+        }
         let me = self.config.node_id;
         let image = Arc::clone(&self.metadata.borrow().image);
         for moves in Placed::without_successor(&image, me, &filled).chunks(Placed::REQUEST_MAX) {
+            self.keep_alive(directories).await?;
             let request = Placed::request(me, self.broker_status.borrow().epoch, moves);
             // Ignore per-partition errors: the replica manager retries rejected directory assignments.
-            self.controllers.call(request).await?;
+            let response = self.controllers.call(request).await?;
+            if let Some(error) = ResponseError::try_from_code(response.error_code) {
+                return Err(RequestError::Refused(error));
+            }
         }
         Ok(())
     }
@@ -280,6 +345,7 @@ impl Registrar {
         }
         self.identity.set_duplicate(false);
         self.registered.clone_from(directories);
+        self.registered_at = Instant::now();
         self.broker_status
             .send_modify(|broker_status| broker_status.epoch = Some(BrokerEpoch(response.broker_epoch)));
         self.step(Event::Registered);
@@ -323,29 +389,36 @@ impl Registrar {
 
     /// Sends a heartbeat. The broker asks to be fenced until it has caught up, and while none of its
     /// directories can serve a replica.
-    async fn heartbeat(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
+    async fn heartbeat(
+        &mut self,
+        directories: &DirectoryIds,
+        purpose: Heartbeat,
+    ) -> Result<(), RequestError> {
         let state = self.state();
         let (offset, caught_up) = {
             let metadata = self.metadata.borrow_and_update();
             (metadata.offset, metadata.offset > Offset(0) && metadata.offset >= metadata.committed)
         };
-        let ready = *self.ready.borrow_and_update() && caught_up;
+        let ready = *self.ready.borrow_and_update() && caught_up && purpose == Heartbeat::Report;
         let can_lead = directories.can_lead && (ready || state == State::Serving);
 
         let epoch = self.broker_status.borrow().epoch.unwrap_or(BrokerEpoch(-1));
-        let lost: Vec<Uuid> =
-            self.registered.intersection(&directories.impaired).map(|lost| lost.0).collect();
+        let mut lost = &self.registered & &directories.impaired;
+        if purpose == Heartbeat::KeepAlive {
+            lost = &lost - &directories.saturated;
+        }
         let request = BrokerHeartbeatRequest::default()
             .with_broker_id(self.config.node_id.0.into())
             .with_broker_epoch(epoch.0)
             .with_current_metadata_offset(offset.0 - 1)
             .with_want_fence(!can_lead)
             .with_want_shut_down(state == State::Leaving)
-            .with_offline_log_dirs(lost)
+            .with_offline_log_dirs(lost.iter().map(|id| id.0).collect())
             .with_unknown_tagged_field(PROBLEMS_TAG, Bytes::new());
         let request = BrokerHeartbeat::new(request, directories.cordoned.clone());
 
-        let BrokerHeartbeatReply(response) = self.controllers.call(request).await?;
+        self.heartbeat_sent_at = Instant::now();
+        let BrokerHeartbeatReply(response) = self.heartbeats.call(request).await?;
         match ResponseError::try_from_code(response.error_code) {
             None => {}
             Some(ResponseError::StaleBrokerEpoch | ResponseError::BrokerIdNotRegistered) => {
@@ -359,7 +432,10 @@ impl Registrar {
         self.identity.set_controller_problems(
             problems.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default(),
         );
-        self.registered.retain(|directory| !directories.impaired.contains(directory));
+        if !lost.is_empty() {
+            self.registered = &self.registered - &lost;
+            self.registered_at = Instant::now();
+        }
         self.broker_status.send_if_modified(|broker_status| {
             std::mem::replace(&mut broker_status.is_full, !directories.can_lead) == directories.can_lead
         });

@@ -3,6 +3,7 @@
 mod controller;
 mod failures;
 mod many_partitions;
+mod registration;
 mod requests;
 mod sweep;
 

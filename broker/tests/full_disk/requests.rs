@@ -42,9 +42,13 @@ pub(super) async fn create(
 
 /// Writes one record to partition 0, and returns the error code.
 pub(super) async fn produce(node: &Process, topic: &str, size_bytes: usize) -> i16 {
+    produce_to(node, topic, 0, size_bytes).await
+}
+
+pub(super) async fn produce_to(node: &Process, topic: &str, partition: i32, size_bytes: usize) -> i16 {
     let mut batch = BatchBuilder::new(Offset(0));
     batch.append(storage::now_ms(), Some(b"key"), Some(&vec![b'x'; size_bytes]));
-    let data = PartitionProduceData::default().with_records(Some(batch.build()));
+    let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build()));
     let data = TopicProduceData::default().with_name(name(topic)).with_partition_data(vec![data]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(60_000).with_topic_data(vec![data]);
     node.client().await.call_at(request, 11).await.unwrap().responses[0].partition_responses[0].error_code

@@ -1,0 +1,122 @@
+//! Tests that a broker keeps its session and its directories when its requests to the controller are slow, refused or
+//! late.
+
+use std::path::Path;
+use std::time::Duration;
+
+use kafka_protocol::messages::broker_registration_request::Feature;
+use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest, MetadataRequest};
+use quotafs::QuotaDir;
+use quotafs::fault::{Effect, Only, Operation, Rule};
+use wire::client::Client;
+use wire::ids::DirectoryId;
+
+use super::MIB;
+use super::requests::*;
+use crate::monitoring::process::{Process, cluster, started};
+use crate::wait::until;
+
+/// The default of `broker.session.timeout.ms`.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(9);
+
+/// Starts a controller and a broker with a second log directory on `disk`. Each directory has one partition of `t`.
+async fn with_two_directories(disk: &QuotaDir) -> [Process; 2] {
+    let [mut controller, mut broker] = cluster(["controller", "broker"], &[]);
+    let directories = format!("{},{}", broker.data().display(), disk.path().join("data").display());
+    broker.set(&[("KAFKA_LOG_DIRS", &directories)]);
+    controller.start();
+    broker.start();
+    broker.until_ready().await;
+    create(&broker, "t", 2, &[]).await.unwrap();
+    until_produced(&broker, "t").await;
+    [controller, broker]
+}
+
+fn property(directory: &Path, key: &str) -> String {
+    let text = std::fs::read_to_string(directory.join("meta.properties")).unwrap();
+    text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned()
+}
+
+async fn connect(controller: &Process) -> Client {
+    Client::connect(format!("{}:9093", controller.host), "the-client").await.unwrap()
+}
+
+/// The leader epochs of the partitions that are online.
+async fn leader_epochs(broker: &Process) -> Vec<i32> {
+    let response = broker.client().await.call(MetadataRequest::default().with_topics(None)).await.unwrap();
+    let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions
+        .filter(|it| it.leader_id.0 >= 0 && it.offline_replicas.is_empty())
+        .map(|it| it.leader_epoch)
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_keeps_its_session_while_a_slow_controller_opens_its_reserve() {
+    let [controller, broker] = started(["controller", "broker"], &[]).await;
+    create(&broker, "t", 1, &[]).await.unwrap();
+    until_produced(&broker, "t").await;
+    let epochs = leader_epochs(&broker).await;
+
+    // The requests time out for longer than a session, which the controller extends only once.
+    let slow = Rule::new("slow", Effect::DelayMs(5500)).on([Operation::Fsync, Operation::Fdatasync]);
+    controller.disk.faults().add(slow.only(Only { hits: Some(3), ..Only::default() })).unwrap();
+    broker.fill();
+    assert_ne!(produce(&broker, "t", 100_000).await, 0);
+    let is_slow = async || controller.disk.faults().wait_for_hits("slow", 3, Duration::ZERO);
+    until("the last slow sync has begun", is_slow).await;
+
+    command(&broker, "config set topic/t segment.ms=100000000 --yes").await;
+    assert!(!controller.log().contains("fencing broker"));
+    assert_eq!(leader_epochs(&broker).await, epochs);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_whose_reserve_is_refused_serves_its_other_directory() {
+    let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+    let [controller, broker] = with_two_directories(&disk).await;
+    let id: DirectoryId = property(&broker.data(), "directory.id").parse().unwrap();
+    let features = metadata::SUPPORTED_FEATURES.iter().map(|(name, levels)| {
+        Feature::default()
+            .with_name((*name).into())
+            .with_min_supported_version(*levels.start())
+            .with_max_supported_version(*levels.end())
+    });
+    let other = BrokerRegistrationRequest::default()
+        .with_broker_id(9.into())
+        .with_cluster_id(property(&broker.data(), "cluster.id").into())
+        .with_features(features.collect())
+        .with_log_dirs(vec![id.reserve().0]);
+    assert_eq!(connect(&controller).await.call(other).await.unwrap().error_code, 0);
+
+    broker.fill();
+    let request = async |partition| produce_to(&broker, "t", partition, 100_000).await;
+    until("the directory is full", async || request(0).await != 0 || request(1).await != 0).await;
+    tokio::time::sleep(SESSION_TIMEOUT + Duration::from_secs(2)).await;
+
+    assert!(!controller.log().contains("session expired broker=2"));
+    assert_eq!(leader_epochs(&broker).await.len(), 1);
+    assert!(request(0).await == 0 || request(1).await == 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_returns_after_a_late_heartbeat_has_reported_it_offline() {
+    let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
+    let [controller, broker] = with_two_directories(&disk).await;
+    let before = leader_epochs(&broker).await;
+    let id: DirectoryId = property(&broker.data(), "directory.id").parse().unwrap();
+
+    // The broker epoch is an offset of the metadata log. The controller refuses all others.
+    let client = connect(&controller).await;
+    let late = BrokerHeartbeatRequest::default().with_broker_id(2.into()).with_offline_log_dirs(vec![id.0]);
+    let mut epoch = 0;
+    while client.call(late.clone().with_broker_epoch(epoch)).await.unwrap().error_code != 0 {
+        epoch += 1;
+        assert!(epoch < 1000);
+    }
+    until("both partitions are online again", async || {
+        let epochs = leader_epochs(&broker).await;
+        epochs.len() == 2 && epochs != before
+    })
+    .await;
+}
