@@ -12,7 +12,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerRegistrationRequest, ElectLeadersRequest, TopicName,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Request, StrBytes};
 use metadata::PartitionImage;
 use metadata::controller::{LOG_REPORT_FEATURE, REPLICA_LIMIT_FEATURE, replica_limit_level};
 use storage::DirectoryStatus;
@@ -94,8 +94,8 @@ enum RequestError {
 enum Heartbeat {
     /// Reports the broker's whole state.
     Report,
-    /// Keeps the session while another request has yet to succeed. It does not report full directories, and does not
-    /// ask to unfence the broker.
+    /// Keeps the session while another request has yet to succeed. It reports no directory, and asks a fenced
+    /// broker to stay so.
     KeepAlive,
 }
 
@@ -225,21 +225,17 @@ impl Registrar {
                 Err(RequestError::Refused(error)) if !error.is_retriable() => {
                     tracing::warn!(%error, "cannot keep the partitions of a full log directory online");
                 }
-                Err(error) => return self.keep_alive(&directories).await.and(Err(error)),
+                Err(error) => return Err(error),
             }
             self.heartbeat(&directories, Heartbeat::Report).await?;
         }
-        let mut requested = Ok(());
         if self.state() == State::Registering || !directories.usable.is_subset(&self.registered) {
             self.has_leaderless = self.state() == State::Serving;
-            requested = self.register(&directories.usable).await;
+            self.register(&directories.usable, &directories).await?;
         } else if self.state() == State::Serving {
-            requested = self.elect_leaderless().await;
+            self.elect_leaderless(&directories).await?;
         }
-        match requested {
-            Ok(()) => self.heartbeat(&directories, Heartbeat::Report).await,
-            Err(error) => self.keep_alive(&directories).await.and(Err(error)),
-        }
+        self.heartbeat(&directories, Heartbeat::Report).await
     }
 
     /// Takes the registered directories from the metadata, because a request that timed out may still take effect,
@@ -258,18 +254,36 @@ impl Registrar {
         }
     }
 
-    /// Sends a heartbeat between other requests, if one is due.
-    async fn keep_alive(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
-        let is_due = self.heartbeat_sent_at.elapsed() >= self.config.heartbeat_interval;
-        if is_due && self.state() != State::Registering {
-            self.heartbeat(directories, Heartbeat::KeepAlive).await?;
+    /// Sends a request other than a heartbeat, and keeps the session while it waits for the response.
+    async fn call<R: Request>(
+        &mut self,
+        request: R,
+        directories: &DirectoryIds,
+    ) -> Result<R::Response, ControllerError> {
+        let controllers = Arc::clone(&self.controllers);
+        let answered = CancellationToken::new();
+        let exchange = async {
+            let _answered = answered.drop_guard_ref();
+            controllers.call(request).await
+        };
+        tokio::join!(exchange, self.keep_alive(directories, &answered)).0
+    }
+
+    /// Sends the heartbeats that fall due until `stop`.
+    async fn keep_alive(&mut self, directories: &DirectoryIds, stop: &CancellationToken) {
+        while !stop.is_cancelled() && !matches!(self.state(), State::Registering | State::Left) {
+            let left = self.config.heartbeat_interval.saturating_sub(self.heartbeat_sent_at.elapsed());
+            if !left.is_zero() {
+                stop.run_until_cancelled(tokio::time::sleep(left)).await;
+            } else if let Err(error) = self.heartbeat(directories, Heartbeat::KeepAlive).await {
+                tracing::debug!(%error, "a heartbeat during another request failed");
+            }
         }
-        Ok(())
     }
 
     /// Requests elections for leaderless partitions that this broker could lead. Apache Kafka's controllers do not
     /// start an election when a directory or log comes back online on a broker that stayed registered.
-    async fn elect_leaderless(&mut self) -> Result<(), RequestError> {
+    async fn elect_leaderless(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
         let metadata = self.metadata.borrow().clone();
         if metadata.offset < metadata.committed {
             return Ok(());
@@ -291,7 +305,7 @@ impl Registrar {
         self.has_leaderless = !leaderless.is_empty();
         if self.has_leaderless {
             let request = ElectLeadersRequest::default().with_topic_partitions(Some(leaderless));
-            self.controllers.call(request.with_timeout_ms(ELECTION_MS)).await?;
+            self.call(request.with_timeout_ms(ELECTION_MS), directories).await?;
         }
         Ok(())
     }
@@ -312,15 +326,14 @@ impl Registrar {
         }
         let reserves: HashSet<_> = filled.iter().map(|id| id.reserve()).collect();
         if !reserves.is_subset(&self.registered) {
-            self.register(&(&self.registered | &reserves)).await?;
+            self.register(&(&self.registered | &reserves), directories).await?;
         }
         let me = self.config.node_id;
         let image = Arc::clone(&self.metadata.borrow().image);
         for moves in Placed::without_successor(&image, me, &filled).chunks(Placed::REQUEST_MAX) {
-            self.keep_alive(directories).await?;
             let request = Placed::request(me, self.broker_status.borrow().epoch, moves);
             // Ignore per-partition errors: the replica manager retries rejected directory assignments.
-            let response = self.controllers.call(request).await?;
+            let response = self.call(request, directories).await?;
             if let Some(error) = ResponseError::try_from_code(response.error_code) {
                 return Err(RequestError::Refused(error));
             }
@@ -328,8 +341,15 @@ impl Registrar {
         Ok(())
     }
 
-    async fn register(&mut self, directories: &HashSet<DirectoryId>) -> Result<(), RequestError> {
-        let response = self.controllers.call(self.registration(directories)).await?;
+    async fn register(
+        &mut self,
+        ids: &HashSet<DirectoryId>,
+        directories: &DirectoryIds,
+    ) -> Result<(), RequestError> {
+        if self.state() == State::Left {
+            return Ok(());
+        }
+        let response = self.call(self.registration(ids), directories).await?;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
             if error == ResponseError::DuplicateBrokerRegistration {
                 self.identity.set_duplicate(true);
@@ -344,7 +364,7 @@ impl Registrar {
             return Err(RequestError::Refused(error));
         }
         self.identity.set_duplicate(false);
-        self.registered.clone_from(directories);
+        self.registered.clone_from(ids);
         self.registered_at = Instant::now();
         self.broker_status
             .send_modify(|broker_status| broker_status.epoch = Some(BrokerEpoch(response.broker_epoch)));
@@ -395,6 +415,10 @@ impl Registrar {
         purpose: Heartbeat,
     ) -> Result<(), RequestError> {
         let state = self.state();
+        // The controller has released the broker, and would take a heartbeat as a request to unfence it.
+        if state == State::Left {
+            return Ok(());
+        }
         let (offset, caught_up) = {
             let metadata = self.metadata.borrow_and_update();
             (metadata.offset, metadata.offset > Offset(0) && metadata.offset >= metadata.committed)
@@ -403,10 +427,10 @@ impl Registrar {
         let can_lead = directories.can_lead && (ready || state == State::Serving);
 
         let epoch = self.broker_status.borrow().epoch.unwrap_or(BrokerEpoch(-1));
-        let mut lost = &self.registered & &directories.impaired;
-        if purpose == Heartbeat::KeepAlive {
-            lost = &lost - &directories.saturated;
-        }
+        let lost = match purpose {
+            Heartbeat::Report => &self.registered & &directories.impaired,
+            Heartbeat::KeepAlive => HashSet::new(),
+        };
         let request = BrokerHeartbeatRequest::default()
             .with_broker_id(self.config.node_id.0.into())
             .with_broker_epoch(epoch.0)

@@ -5,9 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use kafka_protocol::messages::broker_registration_request::Feature;
-use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest, MetadataRequest};
+use kafka_protocol::messages::{ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, MetadataRequest};
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Only, Operation, Rule};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use wire::client::Client;
 use wire::ids::DirectoryId;
 
@@ -69,6 +72,61 @@ async fn a_broker_keeps_its_session_while_a_slow_controller_opens_its_reserve() 
     command(&broker, "config set topic/t segment.ms=100000000 --yes").await;
     assert!(!controller.log().contains("fencing broker"));
     assert_eq!(leader_epochs(&broker).await, epochs);
+}
+
+/// Forwards a connection. While `dropped` has a number, it drops registrations and counts them there.
+async fn relay(
+    mut broker: TcpStream,
+    controller: String,
+    dropped: watch::Sender<Option<u32>>,
+) -> std::io::Result<u64> {
+    let mut controller = TcpStream::connect(controller).await?;
+    let ((mut requests, mut to_broker), (mut responses, mut to_controller)) =
+        (broker.split(), controller.split());
+    let forward = async {
+        loop {
+            let mut request = vec![0; requests.read_u32().await? as usize];
+            requests.read_exact(&mut request).await?;
+            let is_registration = request[..2] == (ApiKey::BrokerRegistration as i16).to_be_bytes();
+            if is_registration && dropped.borrow().is_some() {
+                dropped.send_modify(|count| *count = count.map(|it| it + 1));
+                continue;
+            }
+            to_controller.write_all(&[&(request.len() as u32).to_be_bytes()[..], &request].concat()).await?;
+        }
+    };
+    tokio::select! {
+        ended = forward => ended,
+        ended = tokio::io::copy(&mut responses, &mut to_broker) => ended,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heartbeats_go_on_while_a_registration_waits() {
+    // The session is shorter than the timeout of a request.
+    let times = [("KAFKA_BROKER_SESSION_TIMEOUT_MS", "4500"), ("KAFKA_BROKER_HEARTBEAT_INTERVAL_MS", "200")];
+    let [mut controller, mut broker] = cluster(["controller", "broker"], &times);
+    let listener = TcpListener::bind((controller.host.as_str(), 0)).await.unwrap();
+    broker.set(&[("KAFKA_CONTROLLER_QUORUM_VOTERS", &format!("1@{}", listener.local_addr().unwrap()))]);
+    let (address, dropped) = (format!("{}:9093", controller.host), watch::Sender::new(None));
+    let counter = dropped.clone();
+    let accepting = tokio::spawn(async move {
+        while let Ok((connection, _)) = listener.accept().await {
+            tokio::spawn(relay(connection, address.clone(), counter.clone()));
+        }
+    });
+    controller.start();
+    broker.start();
+    broker.until_ready().await;
+    create(&broker, "t", 1, &[]).await.unwrap();
+    until_produced(&broker, "t").await;
+
+    dropped.send_replace(Some(0));
+    broker.fill();
+    assert_ne!(produce(&broker, "t", 100_000).await, 0);
+    until("a registration has timed out", async || *dropped.borrow() >= Some(2)).await;
+    assert!(!controller.log().contains("fencing broker"));
+    accepting.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]
