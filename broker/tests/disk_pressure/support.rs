@@ -114,6 +114,13 @@ pub(crate) async fn saturate(cluster: &Cluster, id: i32, topic: &str) {
     until_directory(cluster, id, 0, "state", "saturated").await;
 }
 
+/// Restarts a broker without its saved high watermarks, like one that was killed before its first checkpoint.
+pub(crate) async fn restart_without_high_watermarks(cluster: &mut Cluster, id: i32) {
+    cluster.stop_member(id).await;
+    std::fs::write(disk(cluster, id).path().join("replication-offset-checkpoint"), "0\n0\n").unwrap();
+    cluster.start_member(id).await;
+}
+
 pub(crate) async fn log_dirs(address: impl ToString, arguments: &[&str]) -> Output {
     let mut command = Command::new(PLIMSOLL);
     command.args(["log-dirs", "--broker", &address.to_string()]).args(arguments).output().await.unwrap()

@@ -188,7 +188,7 @@ async fn most_consumed(
     let here = replicas.iter().filter(|it| it.deletes && it.directory == Path::new(&directory.path));
     let consumed = here.map(|replica| {
         let offset = facts.inventory.consumed(&replica.name()).unwrap_or(0);
-        let records = (replica.high_watermark - replica.start_offset).max(1);
+        let records = (replica.end_offset() - replica.start_offset).max(1);
         let share = offset.saturating_sub(replica.start_offset).clamp(0, records) as f64 / records as f64;
         (replica.topic.as_str(), (share * replica.size_bytes() as f64) as u64)
     });

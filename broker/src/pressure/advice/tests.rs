@@ -116,6 +116,14 @@ fn a_replica_that_fell_behind_costs_only_its_own_oldest_records() {
 }
 
 #[test]
+fn a_follower_with_an_old_high_watermark_is_trimmed_like_any_other() {
+    let mut cluster = cluster(vec![replica("t", 0, 4)]);
+    let expected = summary(&cluster, true, 6);
+    cluster.0.replicas[0].high_watermark = 0;
+    assert_eq!(summary(&cluster, true, 6), expected);
+}
+
+#[test]
 fn a_trim_through_remote_storage_or_beyond_half_of_a_log_risks_all_records() {
     let mut tiered = ReplicaUsage { is_tiered: true, local_start_offset: Some(5000), ..replica("t", 0, 4) };
     tiered.segments.iter_mut().for_each(|segment| segment.next_offset += 5000);

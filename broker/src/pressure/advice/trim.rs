@@ -81,7 +81,7 @@ pub(super) fn plan(allowed: &[(&ReplicaUsage, Range<i64>)], goal: Option<Freed>,
 
 /// The steps in which a replica gives up `allowed`. Each ends at the lowest offset that frees its space.
 fn steps<'a>(replica: &'a ReplicaUsage, allowed: &Range<i64>, is_saturated: bool) -> VecDeque<Step<'a>> {
-    let limit = allowed.end.min(replica.high_watermark);
+    let limit = allowed.end.min(replica.end_offset());
     let mut steps = VecDeque::new();
     let mut start = allowed.start;
     for segment in replica.segments.iter().filter(|it| it.size_bytes > 0 && it.next_offset > allowed.start) {

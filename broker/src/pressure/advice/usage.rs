@@ -163,6 +163,11 @@ impl ReplicaUsage {
         TopicPartition::new(&self.topic, self.partition)
     }
 
+    /// The log end offset. Unlike the high watermark, it is current on a follower that has not fetched since its start.
+    pub(crate) fn end_offset(&self) -> i64 {
+        self.segments.last().map_or(self.high_watermark, |segment| segment.next_offset)
+    }
+
     pub(crate) fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size_bytes).sum()
     }

@@ -275,6 +275,10 @@ impl World {
                 self.events.push("stale replicas");
                 self.write(random, index).await;
             }
+            if self.short == 2 && random.random_bool(0.4) {
+                self.events.push("old high watermarks");
+                restart_without_high_watermarks(&mut self.cluster, 2).await;
+            }
             // A move under way would take the neighbor's last space.
             if self.short == 2 && !self.events.contains(&"throttled move") && random.random_bool(0.4) {
                 self.events.push("short neighbor");
