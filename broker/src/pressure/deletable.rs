@@ -129,6 +129,7 @@ impl Pressure {
             deleted_bytes: pending.bytes,
             is_relieved,
             is_catching_up,
+            return_ballast_bytes: self.logs.ballast_bytes_min(last.id),
         })
     }
 }

@@ -140,6 +140,9 @@ pub(crate) struct Shortage {
     /// It may be saturated again.
     #[serde(default)]
     pub(crate) is_catching_up: bool,
+    /// The least space that the ballast of a saturated directory takes again when it comes back online.
+    #[serde(default)]
+    pub(crate) return_ballast_bytes: u64,
 }
 
 impl PressureReport {

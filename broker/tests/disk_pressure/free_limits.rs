@@ -197,16 +197,32 @@ async fn start_refilled() -> (Cluster, Shell, i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_was_killed_as_it_filled_costs_only_the_oldest_records() {
+    let mut cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1, 2], 24).await;
+    saturate_follower(&cluster).await;
+    restart_without_high_watermarks(&mut cluster, 2).await;
+
+    let report = shell.json("plimsoll free --up-to whole-topic --yes").await;
+    assert_eq!(column(&report["applied"], "risk"), json!(["oldest_records"]));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_foresees_whether_a_backlog_fits() {
-    let cluster = start(2).await;
+    let ballast = [("log.dir.ballast.bytes", (40 * MIB).to_string())];
+    let mut cluster = Cluster::start_with(2, |_| [settings(), ballast.to_vec()].concat()).await;
     let shell = Shell::new(cluster.address(1));
     let dry_run = "plimsoll free --up-to oldest-records --dry-run";
-    write(&cluster, "t", &[1, 2], 16).await;
+    write(&cluster, "t", &[1, 2], 48).await;
     saturate_follower(&cluster).await;
+    restart_without_high_watermarks(&mut cluster, 2).await;
     cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
     shell.ok(dry_run).await;
 
-    for _ in 0..80 {
+    // This is less than the ballast, which the directory has to take again.
+    for _ in 0..120 {
         cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
     }
     shell.fails(dry_run, "they would lack").await;

@@ -50,7 +50,7 @@ pub(super) async fn too_large(
 }
 
 /// Returns those of the `full` directories that would have no room for what their replicas lack after `steps` and
-/// `work`, each with that many bytes. The ballast counts as room, because a saturated directory reports no size for it.
+/// `work`, each with that many bytes.
 pub(super) async fn would_be_too_large<'a>(
     admin: &Admin,
     full: Vec<&'a Disk>,
@@ -86,7 +86,9 @@ pub(super) async fn would_be_too_large<'a>(
         let freed_bytes: u64 =
             gains.clone().filter(|it| it.place == disk.place).map(|it| it.freed_bytes).sum();
         let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
-        if bytes > disk.usable_bytes + disk.deleted_bytes + freed_bytes {
+        if bytes
+            > (disk.usable_bytes + disk.deleted_bytes + freed_bytes).saturating_sub(disk.return_ballast_bytes)
+        {
             found.push((disk, bytes));
         }
     }
@@ -121,8 +123,9 @@ async fn measure(
         for own in usage(admin, broker, leaders.keys().map(|name| (*name, 0))).await {
             let name = own.name();
             if let Some((leader, start)) = leaders.get(&name).zip(start_of(&name)) {
+                let end = own.end_offset().max(start);
                 let place = Place { broker: broker.0, path: own.directory };
-                by_leader.entry(*leader).or_default().insert(name, (place, own.high_watermark.max(start)));
+                by_leader.entry(*leader).or_default().insert(name, (place, end));
             }
         }
         for (leader, replicas) in by_leader {

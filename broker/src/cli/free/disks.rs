@@ -60,6 +60,9 @@ pub(super) struct Disk {
     pub(super) is_refilled: bool,
     pub(super) fill_bytes_per_second: Option<i64>,
     pub(super) has_room_to_return: bool,
+    /// The least space that its ballast takes again when it comes back online; 0 from earlier releases.
+    #[serde(skip)]
+    pub(super) return_ballast_bytes: u64,
     /// Whether non-log files would keep it saturated, or else past its high watermark, even if
     /// all records were deleted.
     pub(super) is_full_without_logs: bool,
@@ -126,6 +129,7 @@ impl Disk {
                 is_refilled: is_catching_up && is_full,
                 fill_bytes_per_second: measured.and_then(|it| it.forecast.fill_bytes_per_second),
                 has_room_to_return: measured.is_some_and(|it| it.has_room_to_return),
+                return_ballast_bytes: shortage.map_or(0, |it| it.return_ballast_bytes),
                 is_full_without_logs: measured.is_some_and(|it| it.is_full_without_logs),
                 is_return_held: broker.pressure.is_return_held,
                 room_bytes: measured.map(|it| it.room_bytes(it.watermarks.high_free_bytes)),

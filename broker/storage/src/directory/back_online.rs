@@ -74,6 +74,11 @@ impl LogDirectory {
         return_margin_bytes(self.ballast.size_bytes())
     }
 
+    /// The ballast with which it comes back online if there is no room for the scaled one.
+    pub(crate) const fn ballast_bytes_min(&self) -> u64 {
+        self.ballast.size_bytes
+    }
+
     fn own_return_bytes(&self) -> u64 {
         self.return_room_within(self.capacity.get()).bytes
     }

@@ -156,6 +156,12 @@ impl LogManager {
         self.directory(directory).map_or(0, |directory| directory.return_bytes())
     }
 
+    /// The least size of a log directory's ballast, also while that is released.
+    #[must_use]
+    pub fn ballast_bytes_min(&self, directory: DirectoryId) -> u64 {
+        self.directory(directory).map_or(0, |directory| directory.ballast_bytes_min())
+    }
+
     /// The free bytes on a log directory's filesystem that only root may use.
     #[must_use]
     pub fn privileged_bytes(&self, directory: DirectoryId) -> u64 {
