@@ -41,6 +41,9 @@ pub(super) async fn run_some(world: &World, oracle: &mut Oracle<'_>, random: &mu
         }
         let output = run(world, &free, interruption).await;
         oracle.check_free(risk, &output);
+        if interruption.is_none() {
+            oracle.check_trims_came_first(risk, &need, &output);
+        }
         printed.push(output);
     }
     oracle.check_size(&need, &printed);

@@ -56,6 +56,12 @@ async fn long_commands_destroy_no_more_than_they_say_3() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
+async fn long_commands_destroy_no_more_than_they_say_with_old_high_watermarks() {
+    check(25).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn soak_commands_destroy_no_more_than_they_say() {
     let first = u64::from(rand::random::<u32>());
     check_all(first..first + 80).await;

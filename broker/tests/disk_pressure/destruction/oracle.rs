@@ -153,6 +153,26 @@ impl<'a> Oracle<'a> {
         }
     }
 
+    /// Checks that `free` neither deleted a topic nor gave up while it could have trimmed a saturated directory.
+    pub(super) fn check_trims_came_first(&self, risk: &str, need: &Need, printed: &str) {
+        if !need.is_saturated || !matches!(risk, "all-records" | "whole-topic") {
+            return;
+        }
+        let is_trimmed = |name: &str| self.announced.keys().any(|(topic, _)| topic == name);
+        assert!(self.doomed.iter().all(|name| is_trimmed(name)), "{:?} went without a trim", self.doomed);
+        if !printed.contains("still saturated; no permitted option is left") {
+            return;
+        }
+        let path = self.world.disk().path();
+        for topic in self.world.topics.iter().filter(|it| !it.is_hidden && !is_trimmed(&it.name)) {
+            if path.join(format!("{}-0", topic.name)).exists() {
+                let files = segments(path, &topic.name);
+                let size_bytes: u64 = files.iter().filter_map(|it| Some(it.metadata().ok()?.len())).sum();
+                assert!(size_bytes < 2 * MIB, "{} has {size_bytes} bytes, and was not trimmed", topic.name);
+            }
+        }
+    }
+
     /// Checks that no move has taken the spare broker past its high watermark.
     pub(super) fn check_spare_broker(&self) {
         let Some(id) = self.world.spare else { return };
