@@ -1,18 +1,17 @@
 //! Tests that a broker keeps its session and its directories when its requests to the controller are slow, refused or
 //! late.
 
-use std::path::Path;
 use std::time::Duration;
 
 use kafka_protocol::messages::broker_registration_request::Feature;
 use kafka_protocol::messages::{ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, MetadataRequest};
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Only, Operation, Rule};
+use storage::MetaProperties;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use wire::client::Client;
-use wire::ids::DirectoryId;
 
 use super::MIB;
 use super::requests::*;
@@ -35,9 +34,8 @@ async fn with_two_directories(disk: &QuotaDir) -> [Process; 2] {
     [controller, broker]
 }
 
-fn property(directory: &Path, key: &str) -> String {
-    let text = std::fs::read_to_string(directory.join("meta.properties")).unwrap();
-    text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned()
+fn identity(broker: &Process) -> MetaProperties {
+    MetaProperties::read(&broker.data()).unwrap().unwrap()
 }
 
 async fn connect(controller: &Process) -> Client {
@@ -133,7 +131,7 @@ async fn heartbeats_go_on_while_a_registration_waits() {
 async fn a_broker_whose_reserve_is_refused_serves_its_other_directory() {
     let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
     let [controller, broker] = with_two_directories(&disk).await;
-    let id: DirectoryId = property(&broker.data(), "directory.id").parse().unwrap();
+    let id = identity(&broker).directory_id.unwrap();
     let features = metadata::SUPPORTED_FEATURES.iter().map(|(name, levels)| {
         Feature::default()
             .with_name((*name).into())
@@ -142,7 +140,7 @@ async fn a_broker_whose_reserve_is_refused_serves_its_other_directory() {
     });
     let other = BrokerRegistrationRequest::default()
         .with_broker_id(9.into())
-        .with_cluster_id(property(&broker.data(), "cluster.id").into())
+        .with_cluster_id(identity(&broker).cluster_id.into())
         .with_features(features.collect())
         .with_log_dirs(vec![id.reserve().0]);
     assert_eq!(connect(&controller).await.call(other).await.unwrap().error_code, 0);
@@ -162,7 +160,7 @@ async fn a_directory_returns_after_a_late_heartbeat_has_reported_it_offline() {
     let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
     let [controller, broker] = with_two_directories(&disk).await;
     let before = leader_epochs(&broker).await;
-    let id: DirectoryId = property(&broker.data(), "directory.id").parse().unwrap();
+    let id = identity(&broker).directory_id.unwrap();
 
     // The broker epoch is an offset of the metadata log. The controller refuses all others.
     let client = connect(&controller).await;
