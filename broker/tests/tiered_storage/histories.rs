@@ -212,6 +212,8 @@ async fn a_trim_that_a_restore_has_undone_stays_undone_after_a_rebuild() {
         let store = Store::new();
         let (mut cluster, snapshot) = snapshot_with_copies(&store).await;
         delete_before(&cluster, "t", 8).await;
+        // The two trimmed segments must not be taken for the two later ones.
+        store.until_segments(0).await;
         append(&cluster, "t", 12..uploaded_end + 1).await;
         store.until_segments(uploaded_end / 4 - 2).await;
         stop(&mut cluster, &[1]).await;
