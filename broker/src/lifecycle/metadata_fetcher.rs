@@ -52,6 +52,13 @@ pub struct Metadata {
     pub committed: Offset,
 }
 
+impl Metadata {
+    /// Whether the image has all that was committed at the last fetch. False before the first one.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.offset > Offset(0) && self.offset >= self.committed
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
     #[error(transparent)]

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
-use wire::ids::{BrokerEpoch, DirectoryId, Offset};
+use wire::ids::{BrokerEpoch, DirectoryId};
 
 use super::controllers::{ControllerError, Controllers};
 use super::directory_ids::DirectoryIds;
@@ -242,7 +242,7 @@ impl Registrar {
     /// even after a later one.
     fn read_registration(&mut self) {
         let metadata = self.metadata.borrow();
-        if metadata.offset < metadata.committed || self.registered_at.elapsed() < METADATA_LAG_MAX {
+        if !metadata.is_caught_up() || self.registered_at.elapsed() < METADATA_LAG_MAX {
             return;
         }
         // A registration has no directories below metadata.version 3.7-IV2.
@@ -285,7 +285,7 @@ impl Registrar {
     /// start an election when a directory or log comes back online on a broker that stayed registered.
     async fn elect_leaderless(&mut self, directories: &DirectoryIds) -> Result<(), RequestError> {
         let metadata = self.metadata.borrow().clone();
-        if metadata.offset < metadata.committed {
+        if !metadata.is_caught_up() {
             return Ok(());
         }
         let me = self.config.node_id;
@@ -421,7 +421,7 @@ impl Registrar {
         }
         let (offset, caught_up) = {
             let metadata = self.metadata.borrow_and_update();
-            (metadata.offset, metadata.offset > Offset(0) && metadata.offset >= metadata.committed)
+            (metadata.offset, metadata.is_caught_up())
         };
         let ready = *self.ready.borrow_and_update() && caught_up && purpose == Heartbeat::Report;
         let can_lead = directories.can_lead && (ready || state == State::Serving);

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use metadata::{Holds, Movement};
-use wire::ids::Offset;
 
 use crate::api::broker::Broker;
 use crate::config::is_cordoned;
+use crate::lifecycle::Metadata;
 
 /// The interval at which settings are reapplied even if the metadata has not changed. A pause in `movements.held` can
 /// have an end time, and reaching it causes no metadata change.
@@ -18,7 +18,7 @@ pub(super) async fn follow(broker: Arc<Broker>) {
     let mut metadata = broker.metadata.clone();
     // Apply nothing until the metadata has caught up. A stale image could lack the dynamic `cordoned.log.dirs`, and
     // the broker would then treat cordoned directories as open to new replicas.
-    if metadata.wait_for(|known| known.offset > Offset(0) && known.offset >= known.committed).await.is_err() {
+    if metadata.wait_for(Metadata::is_caught_up).await.is_err() {
         return;
     }
     let mut last_order = Ok(());

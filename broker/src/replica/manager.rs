@@ -261,11 +261,10 @@ impl ReplicaManager {
     async fn run(self: Arc<Self>, mut reporter: LogReporter, removed: Option<RemovedDirectories>) {
         let mut metadata = self.metadata.clone();
         let mut directories = self.logs.watch_directories();
-        let has_caught_up =
-            |metadata: &Metadata| metadata.offset.0 > 0 && metadata.offset >= metadata.committed;
         // Wait for the metadata to catch up. Otherwise the logs of topics that are not yet in the image would be
         // treated as stray logs.
-        if metadata.wait_for(has_caught_up).await.is_err() || reporter.report_start().await.is_none() {
+        if metadata.wait_for(Metadata::is_caught_up).await.is_err() || reporter.report_start().await.is_none()
+        {
             return;
         }
         let mut applied = Arc::clone(&metadata.borrow_and_update().image);

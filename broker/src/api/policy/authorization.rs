@@ -60,10 +60,7 @@ impl Authorization {
 
     pub(crate) fn of_broker(config: &BrokerConfig, metadata: watch::Receiver<Metadata>) -> Self {
         let progress = metadata.clone();
-        let has_caught_up = move || {
-            let progress = progress.borrow();
-            progress.offset.0 > 0 && progress.offset >= progress.committed
-        };
+        let has_caught_up = move || progress.borrow().is_caught_up();
         Self::new(config, move || Arc::clone(&metadata.borrow().image), has_caught_up)
     }
 

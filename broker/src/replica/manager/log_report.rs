@@ -207,7 +207,7 @@ impl LogReporter {
         let epoch =
             self.broker_status.wait_for(|broker_status| broker_status.epoch.is_some()).await.ok()?.epoch?;
         let mut metadata = self.manager.metadata.clone();
-        let registered = metadata.wait_for(|it| it.offset.0 > epoch.0 && it.offset >= it.committed);
+        let registered = metadata.wait_for(|it| it.offset.0 > epoch.0 && it.is_caught_up());
         let image = Arc::clone(&registered.await.ok()?.image);
         let reports = missing(&image, self.manager.node_id(), &StoredLogs::new(&self.manager));
         for report in &reports {
