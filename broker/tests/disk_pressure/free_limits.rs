@@ -230,6 +230,28 @@ async fn a_dry_run_foresees_whether_a_backlog_fits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_counts_the_records_of_two_trims_once() {
+    let settings = [settings(), vec![("log.dir.ballast.bytes", (40 * MIB).to_string())]].concat();
+    let mut cluster = Cluster::start_with(1, |_| settings.clone()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 48).await;
+    commit(&cluster, "reader", "t", 32).await;
+    cluster.add_member(2, &cluster.id(), settings).await;
+    cluster.reassign("t", &[1, 2]).await;
+    saturate_follower(&cluster).await;
+    // The trims free 8 and 15 MiB from the same start, and this is 19 MiB.
+    for _ in 0..80 {
+        cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
+    }
+
+    let report = shell.fails("plimsoll free --up-to oldest-records --dry-run --json", REFILLS).await;
+    let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(column(&report["planned"], "risk"), json!(["consumed_records", "oldest_records"]));
+    shell.fails("plimsoll free --up-to oldest-records --yes", REFILLS).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_run_deletes_for_a_backlog_while_the_leader_has_room() {
     let (cluster, shell, start) = start_refilled().await;
     shell.fails("plimsoll free --up-to whole-topic --dry-run", REFILLS).await;
@@ -329,6 +351,7 @@ async fn no_run_deletes_for_the_watermark_of_a_follower_that_copies_its_backlog(
     leave_free(disk(&cluster, 2), 15 * MIB);
     until_directory(&cluster, 2, 0, "watermark_level", "critical").await;
 
+    shell.fails("plimsoll free --up-to all-records --dry-run", REFILLS).await;
     shell.fails("plimsoll free --up-to all-records --yes --wait 1s", REFILLS).await;
     assert_eq!(shell.start_offset("t").await, 0);
     cluster.stop().await;

@@ -7,11 +7,10 @@ use admin::client::Admin;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::disks::{self, Disk, Place};
-use super::survey::{Choice, UnderWay};
+use super::rehearsal::Rehearsal;
 use super::watch::POLL_INTERVAL;
 use crate::api::broker::log_dirs::UsageQuery;
 use crate::cli::broker_client::BrokerClient;
-use crate::pressure::advice::Action;
 use crate::pressure::advice::usage::ReplicaUsage;
 
 /// A smaller backlog is not named as the reason why a directory is full.
@@ -49,50 +48,19 @@ pub(super) async fn too_large(
     }
 }
 
-/// Returns those of the `full` directories that would have no room for what their replicas lack after `steps` and
-/// `work`, each with that many bytes.
+/// Returns those of `disks` that would have no room for what their replicas lack after a run, each with that many bytes.
 pub(super) async fn would_be_too_large<'a>(
     admin: &Admin,
-    full: Vec<&'a Disk>,
-    steps: &[&Choice],
-    work: &[UnderWay],
+    disks: Vec<&'a Disk>,
+    rehearsal: &Rehearsal<'_>,
 ) -> anyhow::Result<Vec<(&'a Disk, u64)>> {
-    if full.is_empty() {
+    if disks.is_empty() {
         return Ok(Vec::new());
     }
-    let start_after = |name: &TopicPartition| {
-        if work.iter().any(|work| work.topic == name.topic.as_str()) {
-            return None;
-        }
-        let mut start = 0;
-        for step in steps.iter().filter(|step| step.suggestion.topic == name.topic.as_str()) {
-            match &step.suggestion.action {
-                Action::Trim(trim) => {
-                    start = trim.offsets.get(&name.partition).map_or(start, |it| start.max(*it))
-                }
-                Action::Move { partition, .. } | Action::CancelMove { partition }
-                    if *partition != name.partition => {}
-                _ => return None,
-            }
-        }
-        Some(start)
-    };
-    let places: Vec<_> = full.iter().map(|disk| disk.place.clone()).collect();
-    let backlogs = measure(admin, &places, start_after).await?;
-
-    let gains = steps.iter().flat_map(|step| &step.directories).chain(work.iter().map(|work| &work.gain));
-    let mut found = Vec::new();
-    for disk in full {
-        let freed_bytes: u64 =
-            gains.clone().filter(|it| it.place == disk.place).map(|it| it.freed_bytes).sum();
-        let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
-        if bytes
-            > (disk.usable_bytes + disk.deleted_bytes + freed_bytes).saturating_sub(disk.return_ballast_bytes)
-        {
-            found.push((disk, bytes));
-        }
-    }
-    Ok(found)
+    let places: Vec<_> = disks.iter().map(|disk| disk.place.clone()).collect();
+    let backlogs = measure(admin, &places, |name| rehearsal.trimmed_end(name)).await?;
+    let lacking = disks.into_iter().filter_map(|disk| Some((disk, *backlogs.get(&disk.place)?)));
+    Ok(lacking.filter(|(disk, bytes)| *bytes > rehearsal.room_bytes(disk)).collect())
 }
 
 /// For each directory with replicas outside the ISR on the brokers of `places`, the size of the records that those

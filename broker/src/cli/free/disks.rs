@@ -82,6 +82,14 @@ impl Disk {
         self.state == SATURATED
     }
 
+    pub(super) fn is_held(&self) -> bool {
+        self.is_full() && self.is_return_held
+    }
+
+    pub(super) fn may_have_backlog(&self) -> bool {
+        self.is_full() || self.is_catching_up
+    }
+
     pub(super) const fn needed(&self) -> Freed {
         Freed { bytes: self.needed_bytes, inodes: self.needed_inodes }
     }

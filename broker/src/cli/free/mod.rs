@@ -6,6 +6,7 @@ mod disks;
 mod merge;
 mod outlook;
 mod policy;
+mod rehearsal;
 mod run;
 mod screen;
 mod survey;

@@ -1,12 +1,11 @@
 //! Chooses automatically among the ways to free space: the least harmful first, and no more than are needed.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use super::allowance::Allowances;
 use super::disks::{Disk, Place};
 use super::survey::{Choice, Gain, UnderWay};
 use crate::cli::advice::{Invocation, Suggestion};
-use crate::pressure::advice::usage::Freed;
 use crate::pressure::advice::{Action, Risk, WorkKind};
 
 /// The minimum gain that justifies deleting unread records. A smaller deletion is allowed only if it frees all the
@@ -143,40 +142,6 @@ impl Policy {
             }
         }
     }
-
-    /// The options that would be taken if each freed what it promises, and the directories that would then still
-    /// need space. A later trim may turn out smaller, because it is planned again.
-    pub(super) fn rehearse<'a>(
-        mut self,
-        options: &'a [Choice],
-        work: &[UnderWay],
-        disks: &[Disk],
-    ) -> (Vec<&'a Choice>, Vec<Disk>) {
-        let mut disks = disks.to_vec();
-        // The options for one topic free the same files, so only the largest counts.
-        let mut counted = HashMap::<(Place, String), Freed>::new();
-        let mut count = |disks: &mut [Disk], gain: &Gain, subject: String| {
-            let earlier = counted.entry((gain.place.clone(), subject)).or_default();
-            let more = gain.freed().without(*earlier);
-            *earlier = *earlier + more;
-            disks.iter_mut().filter(|disk| disk.place == gain.place).for_each(|disk| disk.reduce_need(more));
-        };
-        for work in self.take_work(work, &disks) {
-            count(&mut disks, &work.gain, work.description);
-        }
-
-        let mut steps = Vec::new();
-        while let Some(choice) = self.pick(options, &disks) {
-            self.note_taken(choice, &disks);
-            let suggestion = &choice.suggestion;
-            let subject =
-                if is_deletion(suggestion.risk) { &suggestion.topic } else { &suggestion.description };
-            choice.directories.iter().for_each(|gain| count(&mut disks, gain, subject.clone()));
-            steps.push(choice);
-        }
-        disks.retain(|disk| self.must_get_space(disk));
-        (steps, disks)
-    }
 }
 
 /// The bytes that an option copies, if it is a move.
@@ -195,6 +160,8 @@ mod tests {
 
     use super::*;
     use crate::cli::advice::Style;
+    use crate::cli::free::rehearsal::Rehearsal;
+    use crate::pressure::advice::usage::Freed;
     use crate::pressure::advice::{Remedy, Trim};
 
     const MIB: u64 = 1 << 20;
@@ -236,7 +203,7 @@ mod tests {
 
     fn steps(risk_max: Risk, disks: &[Disk]) -> Vec<String> {
         let options = options();
-        let (steps, _) = Policy::new(risk_max, disks).rehearse(&options, &[], disks);
+        let steps = Rehearsal::new(risk_max, &options, &[], disks).steps;
         steps.iter().map(|it| format!("{:?} {}", it.suggestion.risk, it.suggestion.topic)).collect()
     }
 
@@ -246,6 +213,28 @@ mod tests {
             assert_eq!(steps(Risk::Lossless, &disks), [""; 0]);
             assert_eq!(steps(Risk::AllRecords, &disks), ["ConsumedRecords a"]);
             assert_eq!(steps(Risk::WholeTopic, &disks), ["ConsumedRecords a", "WholeTopic b"]);
+        }
+    }
+
+    #[test]
+    fn the_room_after_a_dry_run_counts_each_record_once() {
+        let options =
+            [trim(Risk::ConsumedRecords, "a", 5, 10 * MIB), trim(Risk::OldestRecords, "a", 9, 22 * MIB)];
+        let work = [(WorkKind::Deletion, ""), (WorkKind::Trim, "b")].map(|(kind, topic)| UnderWay {
+            gain: Gain { place: disk("").place, freed_bytes: MIB, freed_inodes: 0 },
+            topic: topic.to_owned(),
+            description: format!("{kind:?}"),
+            kind,
+        });
+        for (state, room_mib) in [("saturated", 24), ("online", 64)] {
+            let disks = [Disk {
+                usable_bytes: 40 * MIB,
+                deleted_bytes: MIB,
+                return_ballast_bytes: 40 * MIB,
+                ..disk(state)
+            }];
+            let rehearsal = Rehearsal::new(Risk::OldestRecords, &options, &work, &disks);
+            assert_eq!((rehearsal.steps.len(), rehearsal.room_bytes(&disks[0])), (2, room_mib * MIB));
         }
     }
 

@@ -11,6 +11,7 @@ use wire::ids::TopicPartition;
 use super::allowance::Allowances;
 use super::disks::{self, Disk, Place};
 use super::policy::{Policy, is_deletion};
+use super::rehearsal::Rehearsal;
 use super::screen::Screen;
 use super::survey::{Choice, Survey, UnderWay};
 use super::watch::{self, End, Expected};
@@ -88,14 +89,15 @@ impl Run<'_> {
         let mut failures = Failures::default();
         if let Some(risk_max) = risk_max {
             let Survey { options, under_way, directories, .. } = &self.survey;
-            let (steps, short) = Policy::new(risk_max, directories).rehearse(options, under_way, directories);
+            let rehearsal = Rehearsal::new(risk_max, options, under_way, directories);
+            let Rehearsal { steps, short, .. } = &rehearsal;
             let output = self.free.output;
             output.text(if steps.is_empty() {
                 "\nIt would take no option."
             } else {
                 "\nIt would take these, each only if it is still needed. Each counts its records from the present start:"
             });
-            for Choice { suggestion, .. } in &steps {
+            for Choice { suggestion, .. } in steps {
                 output.text(format_args!(
                     "{} It frees {}.\n$ {}",
                     suggestion.summary(),
@@ -103,24 +105,24 @@ impl Run<'_> {
                     suggestion.command
                 ));
             }
-            for disk in &short {
+            for disk in short {
                 let reason =
                     if disk.is_refilled { REFILLS } else { "the permitted options would not be enough" };
                 failures.add(&disk.place, reason);
             }
             let is_short = |disk: &Disk| short.iter().any(|it| it.place == disk.place);
-            let returning =
-                self.survey.full().filter(|disk| !disk.is_return_held && !is_short(disk)).collect();
-            for (disk, lacking) in
-                backlog::would_be_too_large(self.admin, returning, &steps, under_way).await?
-            {
+            let returning = directories
+                .iter()
+                .filter(|disk| disk.may_have_backlog() && !disk.is_held() && !is_short(disk))
+                .collect();
+            for (disk, lacking) in backlog::would_be_too_large(self.admin, returning, &rehearsal).await? {
                 let reason =
                     format_args!("{REFILLS}: they would lack {} of their leaders' records", bytes(lacking));
                 failures.add(&disk.place, reason);
             }
-            let held = self.survey.full().filter(|disk| disk.is_return_held);
+            let held = directories.iter().filter(|disk| disk.is_held());
             failures.extend(held.map(|disk| (&disk.place, "a hold would keep it saturated")));
-            self.planned = steps.into_iter().cloned().collect();
+            self.planned = rehearsal.steps.into_iter().cloned().collect();
         }
         eprintln!("Dry run: nothing was changed.");
         failures.finish()
@@ -136,7 +138,7 @@ impl Run<'_> {
 
     pub(super) async fn automatically(&mut self, risk_max: Risk) -> anyhow::Result<()> {
         let mut policy = Policy::new(risk_max, &self.survey.directories);
-        let were_full = self.survey.directories.iter().filter(|disk| disk.is_full() || disk.is_catching_up);
+        let were_full = self.survey.directories.iter().filter(|disk| disk.may_have_backlog());
         let were_full: Vec<_> = were_full.map(|disk| disk.place.clone()).collect();
         let mut looked_again_since = None;
         let mut replans = 0;
@@ -198,8 +200,10 @@ impl Run<'_> {
             "what was deleted should have been enough, so it has filled again, or a snapshot or an open file keeps the space",
         )?;
         self.ensure_none(|disk| policy.must_get_space(disk), "no permitted option is left")?;
-        let is_held = |disk: &Disk| disk.is_full() && disk.is_return_held;
-        self.ensure_none(is_held, "it has space, but a hold keeps it so until `plimsoll hold --release`")?;
+        self.ensure_none(
+            Disk::is_held,
+            "it has space, but a hold keeps it so until `plimsoll hold --release`",
+        )?;
         self.ensure_none(Disk::is_full, "it has filled again")
     }
 
