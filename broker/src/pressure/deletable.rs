@@ -54,9 +54,9 @@ impl Pressure {
             if !directory.is_short() {
                 continue;
             }
-            // A directory that cannot be measured has just stalled or failed, so no deletion would help it.
             let pending = self.logs.pending_deletions(directory.id).await;
-            let shortage = pending.and_then(|pending| self.shortage(directory, pending)).unwrap_or_default();
+            let shortage = pending.and_then(|pending| self.shortage(directory, pending));
+            let shortage = shortage.unwrap_or(Shortage { is_unknown: true, ..Shortage::default() });
             directory.shortage = Some(shortage);
 
             let needed = Freed { bytes: shortage.needed_bytes, inodes: shortage.needed_inodes };
@@ -130,6 +130,7 @@ impl Pressure {
             is_relieved,
             is_catching_up,
             return_ballast_bytes: self.logs.ballast_bytes_min(last.id),
+            is_unknown: false,
         })
     }
 }

@@ -143,6 +143,9 @@ pub(crate) struct Shortage {
     /// The least space that the ballast of a saturated directory takes again when it comes back online.
     #[serde(default)]
     pub(crate) return_ballast_bytes: u64,
+    /// Whether the measurement has failed. The other fields are then 0, so that no command deletes for the directory.
+    #[serde(default)]
+    pub(crate) is_unknown: bool,
 }
 
 impl PressureReport {

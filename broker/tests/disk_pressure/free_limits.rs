@@ -444,3 +444,32 @@ async fn a_survey_ends_when_the_disk_that_it_measures_stalls() {
     assert!(String::from_utf8_lossy(&report.stdout).contains("directories"), "{report:?}");
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_deleted_while_the_expired_records_cannot_be_measured() {
+    let mut settings = settings();
+    settings.retain(|(key, _)| *key != "log.retention.check.interval.ms");
+    settings.push(("log.scrub.bytes.per.second", "0".to_owned()));
+    let mut cluster = Cluster::start_with(1, |_| settings.clone()).await;
+    write(&cluster, "expired", &[1], 12).await;
+    // Without the scrubber, the older segments stay closed after a restart.
+    cluster.stop_member(1).await;
+    cluster.start_member(1).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 16).await;
+    let faults = disk(&cluster, 1).faults();
+    let no_descriptor = Rule::new("no-descriptor", Effect::Errno(ErrorNumber(Errno::MFILE)));
+    faults.add(no_descriptor.on([Operation::Open]).at("**/expired-0/*")).unwrap();
+    cluster.configure((2, "expired"), "retention.ms", "1").await;
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+    let free = "plimsoll free --up-to oldest-records --topic t";
+    for consent in ["--yes", "--dry-run"] {
+        shell.fails(&format!("{free} {consent}"), "cannot measure").await;
+    }
+    faults.clear();
+    shell.ok(&format!("{free} --yes")).await;
+    assert_eq!(shell.start_offset("t").await, 0);
+    cluster.stop().await;
+}

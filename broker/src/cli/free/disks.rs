@@ -47,6 +47,9 @@ pub(super) struct Disk {
     /// to get below its high watermark once `deleted_bytes` have returned.
     pub(super) needed_bytes: u64,
     pub(super) needed_inodes: u64,
+    /// Whether its broker has failed to measure what it needs.
+    #[serde(skip)]
+    pub(super) is_need_unknown: bool,
     /// The bytes of deleted and expired records that are still on the disk. It is measured only if the directory is
     /// saturated or past its high watermark.
     pub(super) deleted_bytes: u64,
@@ -131,6 +134,7 @@ impl Disk {
                 excess_inodes: measured.and_then(|it| it.inodes).map_or(0, |inodes| inodes.excess),
                 needed_bytes: need.missing.bytes,
                 needed_inodes: need.missing.inodes,
+                is_need_unknown: shortage.is_some_and(|it| it.is_unknown),
                 deleted_bytes: need.deleted_bytes,
                 is_relieved: shortage.is_some_and(|it| it.is_relieved) || (is_catching_up && !is_full),
                 is_catching_up,
@@ -176,15 +180,19 @@ async fn read_some<'a>(
     read.collect()
 }
 
-/// The directories of the brokers that respond.
+fn measured(brokers: &[BrokerState<'_>]) -> Vec<Disk> {
+    brokers.iter().flat_map(Disk::all_of).filter(|disk| !disk.is_need_unknown).collect()
+}
+
+/// The directories whose brokers respond, and can measure them.
 pub(super) async fn measure(admin: &Admin) -> anyhow::Result<Vec<Disk>> {
-    Ok(read_brokers(admin, &mut Failures::default()).await?.iter().flat_map(Disk::all_of).collect())
+    Ok(measured(&read_brokers(admin, &mut Failures::default()).await?))
 }
 
 /// Like [`measure`], for only the brokers of `places`, so that a silent other one does not make the result stale.
 pub(super) async fn measure_brokers_of(admin: &Admin, places: impl IntoIterator<Item = &Place>) -> Vec<Disk> {
     let ids = places.into_iter().map(|place| BrokerId(place.broker)).collect();
-    read_some(admin, ids, &mut Failures::default()).await.iter().flat_map(Disk::all_of).collect()
+    measured(&read_some(admin, ids, &mut Failures::default()).await)
 }
 
 #[cfg(test)]

@@ -110,10 +110,11 @@ impl Run<'_> {
                     if disk.is_refilled { REFILLS } else { "the permitted options would not be enough" };
                 failures.add(&disk.place, reason);
             }
-            let is_short = |disk: &Disk| short.iter().any(|it| it.place == disk.place);
+            let has_failed =
+                |disk: &Disk| disk.is_need_unknown || short.iter().any(|it| it.place == disk.place);
             let returning = directories
                 .iter()
-                .filter(|disk| disk.may_have_backlog() && !disk.is_held() && !is_short(disk))
+                .filter(|disk| disk.may_have_backlog() && !disk.is_held() && !has_failed(disk))
                 .collect();
             for (disk, lacking) in backlog::would_be_too_large(self.admin, returning, &rehearsal).await? {
                 let reason =
@@ -402,7 +403,8 @@ impl Run<'_> {
 
     fn ensure_none(&self, is_short: impl Fn(&Disk) -> bool, reason: &str) -> anyhow::Result<()> {
         let mut failures = Failures::default();
-        for disk in self.survey.directories.iter().filter(|disk| is_short(disk)) {
+        // An unknown need is already among the survey's failures.
+        for disk in self.survey.directories.iter().filter(|disk| is_short(disk) && !disk.is_need_unknown) {
             let state = if disk.is_full() { "still saturated" } else { "still past the high disk watermark" };
             failures.add(&disk.place, format_args!("{state}; {reason}"));
         }

@@ -89,6 +89,11 @@ impl Survey {
         let mut survey = Self::default();
         let brokers = disks::read_brokers(admin, &mut survey.failures).await?;
         survey.directories = brokers.iter().flat_map(Disk::all_of).collect();
+        for disk in survey.directories.iter().filter(|disk| disk.is_need_unknown) {
+            survey
+                .failures
+                .add(&disk.place, "the broker cannot measure how much space it needs; see the broker's log");
+        }
         let (facts, advised) = advice::gather(admin, &brokers, topics, largest, middles).await?;
 
         let mut remedies = Vec::new();

@@ -12,7 +12,7 @@ use super::directory_kind::DirectoryKind;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State};
 use crate::log::{PendingDeletions, io};
-use crate::{FileError, PartitionLog};
+use crate::{FileError, PartitionError, PartitionLog};
 
 /// On a busy machine, the job for a log waits far longer for a thread than it runs.
 const MEASURED_AT_ONCE: usize = 32;
@@ -20,7 +20,7 @@ const MEASURED_AT_ONCE: usize = 32;
 impl LogManager {
     /// Measures the deletions under way in a log directory and in those that share its space, and then its free space
     /// for [`directories`](Self::directories). In that order, a file that is removed meanwhile counts twice and not
-    /// never. Returns `None` if the directory is offline or stalled.
+    /// never. Returns `None` if the directory is offline or stalled, or a file cannot be opened.
     pub async fn pending_deletions(&self, id: DirectoryId) -> Option<PendingDeletions> {
         let directory = self.directory(id)?;
         let measure = async {
@@ -58,8 +58,14 @@ impl LogManager {
             stream::iter(self.logs.current.within(directory)).map(measure).buffer_unordered(MEASURED_AT_ONCE);
         let mut pending = PendingDeletions::default();
         while let Some(measured) = measuring.next().await {
-            // A log that has been closed meanwhile is deleted or moved, and is counted below.
-            pending += measured.unwrap_or_default();
+            match measured {
+                Ok(measured) => pending += measured,
+                // A log that has been closed meanwhile is deleted or moved, and is counted below.
+                Err(PartitionError::Closed) => {}
+                // Retention fails on the same missing file, so it frees nothing.
+                Err(PartitionError::Unavailable(cause)) if cause.state == State::Detached => {}
+                Err(_) => return None,
+            }
         }
         let path = directory.path.clone();
         pending += directory.run(Access::Administer, move || deleted_logs(&path)).await?.ok()?;
