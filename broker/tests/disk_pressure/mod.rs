@@ -11,6 +11,7 @@ mod early_deletion;
 mod forecast;
 mod free;
 mod free_limits;
+mod free_verdicts;
 mod inodes;
 mod moves;
 pub(crate) mod remedies;

@@ -16,7 +16,7 @@ use metadata::pressure::Level;
 use super::broker_client::BrokerClient;
 use crate::api::broker::log_dirs::{Directory, Report};
 use crate::pressure::advice::usage::Freed;
-use crate::pressure::advice::{Advice, Middles, Need, TOPICS_MAX};
+use crate::pressure::advice::{Advice, Middles, Need, Snapshot, TOPICS_MAX};
 use crate::pressure::report::{DirectoryPressure, PressureReport};
 pub(super) use commands::{Invocation, Style};
 pub(super) use facts::Facts;
@@ -73,8 +73,8 @@ impl<'a> BrokerState<'a> {
     }
 }
 
-/// The advice for the short directories of one broker.
-pub(super) type Advised<'a> = anyhow::Result<Vec<(&'a Directory, Advice)>>;
+/// The facts about one broker, and the advice for its short directories.
+pub(super) type Advised<'a> = anyhow::Result<(Snapshot, Vec<(&'a Directory, Advice)>)>;
 
 /// Collects suggestions for freeing disk space on the broker, and formats them as text or JSON.
 pub(super) async fn advise(client: BrokerClient<'_>, json: bool) -> anyhow::Result<String> {
@@ -85,7 +85,8 @@ pub(super) async fn advise(client: BrokerClient<'_>, json: bool) -> anyhow::Resu
     let (facts, mut advised) = gather(admin, &brokers, &[], TOPICS_MAX, &mut Middles::new()).await?;
 
     let mut report = BrokerAdvice { broker: broker.report.broker, directories: Vec::new() };
-    for (directory, advice) in advised.pop().transpose()?.unwrap_or_default() {
+    let (_, directories) = advised.pop().transpose()?.unwrap_or_default();
+    for (directory, advice) in directories {
         let measured = broker.pressure_of(directory);
         let are_inodes_short = measured.is_some_and(DirectoryPressure::is_short_of_inodes);
         let suggest =
@@ -110,7 +111,8 @@ pub(super) fn is_for_script(json: bool) -> bool {
 }
 
 /// Returns the advice for each of `brokers`, and the facts that its losses follow from. It considers the `largest` topics
-/// of each directory, and the named `topics`. Their partitions are added to `middles` if they are new.
+/// of each directory, and the named `topics`. Their partitions are added to `middles` if they are new. If topics are
+/// named, only they get remedies.
 pub(super) async fn gather<'a>(
     admin: &Admin,
     brokers: &'a [BrokerState<'_>],
@@ -119,12 +121,16 @@ pub(super) async fn gather<'a>(
     middles: &mut Middles,
 ) -> anyhow::Result<(Facts, Vec<Advised<'a>>)> {
     if brokers.iter().all(|broker| broker.short().next().is_none()) {
-        return Ok((Facts::default(), brokers.iter().map(|_| Ok(Vec::new())).collect()));
+        return Ok((
+            Facts::default(),
+            brokers.iter().map(|_| Ok((Snapshot::default(), Vec::new()))).collect(),
+        ));
     }
     let mut facts = Facts::gather(admin).await?;
     let drafts = join_all(brokers.iter().map(|broker| Draft::new(broker, &facts, topics, largest))).await;
     facts.measure(admin, drafts.iter().flatten().flat_map(Draft::topics), middles).await;
     let middles = &*middles;
-    let advised = join_all(drafts.into_iter().map(async |draft| draft?.advise(&facts, middles).await)).await;
+    let advised =
+        join_all(drafts.into_iter().map(async |draft| draft?.advise(&facts, topics, middles).await)).await;
     Ok((facts, advised))
 }

@@ -72,10 +72,10 @@ impl<'a, 'b> Draft<'a, 'b> {
         self.topics.iter()
     }
 
-    pub(super) async fn advise(self, facts: &Facts, middles: &Middles) -> Advised<'a> {
+    pub(super) async fn advise(self, facts: &Facts, named: &[String], middles: &Middles) -> Advised<'a> {
         let broker = self.broker;
         if self.described.is_empty() {
-            return Ok(Vec::new());
+            return Ok((Snapshot::default(), Vec::new()));
         }
         let partitions =
             self.topics.iter().filter_map(|name| facts.topics.get(name)).flat_map(|it| &it.partitions);
@@ -84,6 +84,7 @@ impl<'a, 'b> Draft<'a, 'b> {
         let mut snapshot = Snapshot {
             largest_bytes: largest_bytes.map(|(name, bytes)| (name.clone(), *bytes)).collect(),
             replicas: self.measure(facts, middles).await?,
+            named_topics: named.to_vec(),
             middles: middles.clone(),
             assignments: partitions.map(|it| (it.name.clone(), it.replicas.clone())).collect(),
             targets: facts.targets_for(BrokerId(broker.report.broker)),
@@ -118,7 +119,7 @@ impl<'a, 'b> Draft<'a, 'b> {
                 advice.notes.push(Note::Unlisted(hidden_bytes));
             }
         }
-        Ok(advised)
+        Ok((snapshot, advised))
     }
 
     /// Measures the selected topics, with the positions of the offsets at which a trim may end.

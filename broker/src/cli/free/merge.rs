@@ -1,7 +1,7 @@
 //! Merges the remedies of several directories that one command carries out.
 
+use super::choice::Gain;
 use super::disks::Disk;
-use super::survey::Gain;
 use crate::pressure::advice::Remedy;
 
 /// A remedy for one or more directories.

@@ -2,9 +2,11 @@
 
 mod allowance;
 mod backlog;
+mod choice;
 mod disks;
 mod merge;
 mod outlook;
+mod planner;
 mod policy;
 mod rehearsal;
 mod run;
@@ -23,9 +25,10 @@ use serde::Serialize;
 use super::connect;
 use crate::pressure::advice::{Middles, Risk};
 use allowance::Allowances;
+use choice::Choice;
 use outlook::Outlook;
 use run::Run;
-use survey::{Choice, Survey};
+use survey::Survey;
 
 /// The environment variable that tells a command that `plimsoll free` runs it.
 pub(super) const CHILD_VARIABLE: &str = "PLIMSOLL_RUN_BY_FREE";

@@ -4,8 +4,8 @@ use std::fmt;
 
 use admin::terminal::{bytes, quote};
 
+use super::choice::Choice;
 use super::disks::Disk;
-use super::survey::Choice;
 use crate::cli::forecast::time;
 use crate::pressure::advice::{Action, Retention, Trim};
 

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use super::allowance::Allowances;
+use super::choice::{Choice, Gain, UnderWay};
 use super::disks::{Disk, Place};
-use super::survey::{Choice, Gain, UnderWay};
 use crate::cli::advice::{Invocation, Suggestion};
 use crate::pressure::advice::{Action, Risk, WorkKind};
 
@@ -160,6 +160,7 @@ mod tests {
 
     use super::*;
     use crate::cli::advice::Style;
+    use crate::cli::free::planner::Planner;
     use crate::cli::free::rehearsal::Rehearsal;
     use crate::pressure::advice::usage::Freed;
     use crate::pressure::advice::{Remedy, Trim};
@@ -202,8 +203,7 @@ mod tests {
     }
 
     fn steps(risk_max: Risk, disks: &[Disk]) -> Vec<String> {
-        let options = options();
-        let steps = Rehearsal::new(risk_max, &options, &[], disks).steps;
+        let steps = Rehearsal::new(risk_max, Planner::default(), options(), &[], disks).steps;
         steps.iter().map(|it| format!("{:?} {}", it.suggestion.risk, it.suggestion.topic)).collect()
     }
 
@@ -233,7 +233,8 @@ mod tests {
                 return_ballast_bytes: 40 * MIB,
                 ..disk(state)
             }];
-            let rehearsal = Rehearsal::new(Risk::OldestRecords, &options, &work, &disks);
+            let rehearsal =
+                Rehearsal::new(Risk::OldestRecords, Planner::default(), options.to_vec(), &work, &disks);
             assert_eq!((rehearsal.steps.len(), rehearsal.room_bytes(&disks[0])), (2, room_mib * MIB));
         }
     }

@@ -5,15 +5,17 @@ use std::time::{Duration, Instant};
 use admin::client::Admin;
 use admin::terminal::{Failures, ask, bytes};
 use anyhow::{Context as _, ensure};
+use futures::future::join_all;
 use tokio::process::Command;
 use wire::ids::TopicPartition;
 
 use super::allowance::Allowances;
+use super::choice::{Choice, UnderWay};
 use super::disks::{self, Disk, Place};
 use super::policy::{Policy, is_deletion};
 use super::rehearsal::Rehearsal;
 use super::screen::Screen;
-use super::survey::{Choice, Survey, UnderWay};
+use super::survey::Survey;
 use super::watch::{self, End, Expected};
 use super::{CHILD_VARIABLE, Free, backlog};
 use crate::cli::advice::{self, Invocation};
@@ -88,8 +90,9 @@ impl Run<'_> {
         self.show(true);
         let mut failures = Failures::default();
         if let Some(risk_max) = risk_max {
+            let planner = std::mem::take(&mut self.survey.planner);
             let Survey { options, under_way, directories, .. } = &self.survey;
-            let rehearsal = Rehearsal::new(risk_max, options, under_way, directories);
+            let rehearsal = Rehearsal::new(risk_max, planner, options.clone(), under_way, directories);
             let Rehearsal { steps, short, .. } = &rehearsal;
             let output = self.free.output;
             output.text(if steps.is_empty() {
@@ -123,7 +126,7 @@ impl Run<'_> {
             }
             let held = directories.iter().filter(|disk| disk.is_held());
             failures.extend(held.map(|disk| (&disk.place, "a hold would keep it saturated")));
-            self.planned = rehearsal.steps.into_iter().cloned().collect();
+            self.planned = join_all(rehearsal.steps.into_iter().map(|step| step.with_undo(self.admin))).await;
         }
         eprintln!("Dry run: nothing was changed.");
         failures.finish()

@@ -1,6 +1,5 @@
-//! Collects the suggested ways to free space on every broker, and merges those that are alike.
+//! Collects the suggested ways to free space on every broker.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use admin::client::Admin;
@@ -9,13 +8,13 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use super::allowance::Allowances;
+use super::choice::{Choice, Gain, UnderWay};
 use super::disks::{self, Disk, Place};
-use super::merge::{Merged, merge};
-use crate::cli::advice::{self, Style, Suggestion};
+use super::planner::{BrokerFacts, Planner};
+use crate::cli::advice::{self, Style};
 use crate::cli::describe;
+use crate::pressure::advice::Middles;
 use crate::pressure::advice::usage::Freed;
-use crate::pressure::advice::{Action, Middles, Remedy, WorkKind};
-use crate::pressure::report::DirectoryPressure;
 
 #[derive(Default, Serialize)]
 pub(super) struct Survey {
@@ -26,54 +25,14 @@ pub(super) struct Survey {
     pub(super) notes: Vec<Note>,
     #[serde(skip)]
     pub(super) failures: Failures,
-}
-
-/// A suggested command, with the space that it frees in each log directory.
-#[derive(Clone, Serialize)]
-pub(super) struct Choice {
-    #[serde(flatten)]
-    pub(super) suggestion: Suggestion,
-    pub(super) directories: Vec<Gain>,
-}
-
-/// The space that a suggested command frees in one log directory.
-#[derive(Clone, Serialize)]
-pub(super) struct Gain {
-    #[serde(flatten)]
-    pub(super) place: Place,
-    pub(super) freed_bytes: u64,
-    pub(super) freed_inodes: u64,
-}
-
-/// Work that frees space in a log directory without any further command.
-#[derive(Clone, Serialize)]
-pub(super) struct UnderWay {
-    #[serde(flatten)]
-    pub(super) gain: Gain,
-    pub(super) topic: String,
-    pub(super) description: String,
     #[serde(skip)]
-    pub(super) kind: WorkKind,
+    pub(super) planner: Planner,
 }
 
 #[derive(Serialize)]
 pub(super) struct Note {
     pub(super) brokers: BTreeSet<i32>,
     pub(super) text: String,
-}
-
-impl Gain {
-    fn new(place: &Place, freed: Freed) -> Self {
-        Self { place: place.clone(), freed_bytes: freed.bytes, freed_inodes: freed.inodes }
-    }
-
-    pub(super) const fn freed(&self) -> Freed {
-        Freed { bytes: self.freed_bytes, inodes: self.freed_inodes }
-    }
-
-    pub(super) fn disk<'a>(&self, disks: &'a [Disk]) -> Option<&'a Disk> {
-        disks.iter().find(|disk| disk.place == self.place)
-    }
 }
 
 impl Survey {
@@ -96,13 +55,15 @@ impl Survey {
         }
         let (facts, advised) = advice::gather(admin, &brokers, topics, largest, middles).await?;
 
+        survey.planner = Planner { inventory: facts.inventory, is_for_script, ..Planner::default() };
         let mut remedies = Vec::new();
         for (broker, advised) in brokers.iter().zip(advised) {
             let id = broker.report.broker;
             let connection = broker.client.connection();
             let advised =
                 survey.failures.check(format_args!("broker {id}"), advised.map_err(|it| describe(&it)));
-            for (directory, advice) in advised.into_iter().flatten() {
+            let Some((snapshot, advised)) = advised else { continue };
+            for (directory, advice) in advised {
                 let place = Place { broker: id, path: directory.path.clone() };
                 for text in advice::explanations(&advice, &Style { connection: &connection, is_for_script }) {
                     survey.add_note(id, text);
@@ -113,30 +74,13 @@ impl Survey {
                     description: advice::describe_work(work),
                     kind: work.kind,
                 }));
-
-                let are_inodes_short =
-                    broker.pressure_of(directory).is_some_and(DirectoryPressure::is_short_of_inodes);
-                let is_wanted = |it: &Remedy| {
-                    topics.is_empty() || topics.contains(&it.topic) || it.action == Action::ReleaseHold
-                };
-                remedies.extend(advice.remedies.into_iter().filter(is_wanted).map(|remedy| Merged {
-                    directories: vec![Gain::new(&place, remedy.freed)],
-                    remedy,
-                    connection: connection.clone(),
-                    are_inodes_short,
-                }));
+                remedies.push((place, advice.remedies));
             }
+            survey.planner.brokers.insert(id, BrokerFacts { snapshot, connection });
         }
 
-        let mut merged = merge(remedies, &survey.directories, |disk| allowances.has_had_enough(disk));
-        merged.sort_by_cached_key(|it| (it.remedy.rank(&facts.inventory), Reverse(it.remedy.freed.bytes)));
-        let options =
-            merged.into_iter().map(async |Merged { remedy, connection, are_inodes_short, directories }| {
-                let style = Style { connection: &connection, is_for_script };
-                let suggestion = Suggestion::new(&remedy, &facts.inventory, &style, are_inodes_short);
-                Choice { suggestion: suggestion.with_undo(admin).await, directories }
-            });
-        survey.options = join_all(options).await;
+        let options = survey.planner.options(remedies, &survey.directories, allowances);
+        survey.options = join_all(options.into_iter().map(|choice| choice.with_undo(admin))).await;
         Ok(survey)
     }
 

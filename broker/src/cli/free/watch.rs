@@ -7,8 +7,8 @@ use admin::client::Admin;
 use admin::terminal::{Progress, bytes, count, duration, printable};
 use wire::ids::TopicPartition;
 
+use super::choice::Gain;
 use super::disks::{self, Disk, Place};
-use super::survey::Gain;
 use crate::pressure::report::Processed;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -38,6 +38,8 @@ pub(crate) type Middles = BTreeMap<TopicPartition, i64>;
 pub(crate) struct Snapshot {
     /// The broker's replicas of the topics under consideration.
     pub(crate) replicas: Vec<ReplicaUsage>,
+    /// If there are any, the advice has remedies only for these topics.
+    pub(crate) named_topics: Vec<String>,
     /// The brokers of every partition of those topics.
     pub(crate) assignments: BTreeMap<TopicPartition, Vec<BrokerId>>,
     /// The size of the largest replica of each of those partitions, on any broker.
@@ -144,7 +146,10 @@ impl Snapshot {
             self.replicas.iter().filter(is_here).partition(|it| is_internal(&it.topic));
         let mut advice = Advice { remedies: self.moves(directory, here.clone(), need), ..Advice::default() };
         advice.work.push(Work::new(WorkKind::Deletion, "", need.deleted_bytes));
-        if advice.remedies.is_empty() && !here.iter().all(|it| self.holders.is_moving(&it.name())) {
+        if advice.remedies.is_empty()
+            && self.named_topics.is_empty()
+            && !here.iter().all(|it| self.holders.is_moving(&it.name()))
+        {
             advice.notes.push(Note::NoRoomElsewhere);
         }
         for replica in internal.into_iter().filter(|replica| !replica.damage.is_empty()) {
@@ -170,7 +175,9 @@ impl Snapshot {
         }
         let counts_inodes = self.holders.short_of_inodes.iter().any(|short| short == directory);
         let gain = |remedy: &Remedy| if counts_inodes { remedy.freed.inodes } else { remedy.freed.bytes };
-        let is_useful = |it: &Remedy| it.freed != Freed::default() || it.action == Action::ReleaseHold;
+        let is_useful = |it: &Remedy| {
+            (it.freed != Freed::default() && self.may_change(&it.topic)) || it.action == Action::ReleaseHold
+        };
         advice.remedies.retain(is_useful);
         advice.remedies.sort_by_cached_key(|it| (it.rank(inventory), Reverse(gain(it))));
         // Of two trims with the same offsets, keep the one with the lower risk.
@@ -186,13 +193,37 @@ impl Snapshot {
         advice
     }
 
+    fn may_change(&self, topic: &str) -> bool {
+        self.named_topics.is_empty() || self.named_topics.iter().any(|named| named == topic)
+    }
+
+    /// Changes the facts as if a move of `topic` from any broker, `source`, had completed. Other actions change nothing.
+    pub(crate) fn assume_moved(&mut self, source: BrokerId, topic: &str, action: &Action) {
+        let Action::Move { partition, target, replicas, copied_bytes } = action else { return };
+        let is_moved =
+            |it: &mut ReplicaUsage| it.broker == source.0 && it.partition == *partition && it.topic == topic;
+        for moved in self.replicas.extract_if(.., is_moved) {
+            if let Some(left) = self.targets.get_mut(source, &moved.directory) {
+                left.usable_bytes += moved.space().bytes;
+            }
+        }
+        if let Some(assigned) = self.assignments.get_mut(&TopicPartition::new(topic, *partition)) {
+            assigned.clone_from(replicas);
+        }
+        if let Some(target) = self.targets.get_mut(target.broker, &target.path) {
+            target.room_bytes = target.room_bytes.saturating_sub(*copied_bytes);
+            target.usable_bytes = target.usable_bytes.saturating_sub(*copied_bytes);
+        }
+    }
+
     /// Suggests moving the smallest replica that is enough, and the largest ones, such that the targets have room for
     /// all the moves together.
     fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>, need: Need) -> Vec<Remedy> {
         let source = self.targets.source;
         let mut targets = self.targets.leaving(directory);
         here.retain(|replica| {
-            !replica.is_detached()
+            self.may_change(&replica.topic)
+                && !replica.is_detached()
                 && (replica.segments.is_empty() || replica.size_bytes() > 0)
                 && replica.damage.is_empty()
                 && !self.holders.is_moving(&replica.name())

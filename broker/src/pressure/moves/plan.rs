@@ -54,6 +54,10 @@ impl Targets {
         targets
     }
 
+    pub(crate) fn get_mut(&mut self, broker: BrokerId, path: &Path) -> Option<&mut Target> {
+        self.directories.iter_mut().find(|it| it.broker == broker && it.path == path)
+    }
+
     /// Picks a target directory with room for `candidate`. Prefers the same broker, to avoid network traffic, and
     /// then the emptiest directory.
     fn best_for(&self, candidate: &Candidate) -> Option<&Target> {
