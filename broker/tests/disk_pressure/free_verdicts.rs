@@ -48,3 +48,21 @@ async fn a_dry_run_plans_as_many_moves_as_are_needed() {
     assert!((7..=8).contains(&report["planned"].as_array().unwrap().len()), "{report}");
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trim_gains_nothing_from_segments_that_have_expired() {
+    let mut settings = settings();
+    settings.retain(|(key, _)| *key != "log.retention.check.interval.ms");
+    let cluster = Cluster::start_with(1, |_| settings.clone()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 24).await;
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+    shell.ok("plimsoll config set topic/t retention.bytes=19500000 --yes").await;
+
+    let report = shell.json("plimsoll free --up-to oldest-records --yes").await;
+    assert_eq!(report["directories"][0]["needed_bytes"], 0);
+    // Four segments expire, and the 3 MiB that it then lacks cost five more.
+    assert_eq!(consume(&cluster, "t").await, Vec::from_iter(36..96));
+    cluster.stop().await;
+}

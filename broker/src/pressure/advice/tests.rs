@@ -12,7 +12,7 @@ fn replica(topic: &str, partition: i32, segments: i64) -> ReplicaUsage {
         size_bytes: 10 * MIB,
         disk_bytes: 10 * MIB,
         inodes: 3,
-        is_removed: false,
+        ..SegmentUsage::default()
     };
     ReplicaUsage {
         directory: "/d".into(),

@@ -68,11 +68,11 @@ impl TopicAdvisor<'_> {
         let mut is_worthwhile = false;
         let mut freed = Freed::default();
         for replica in &self.here {
-            // The need of an online directory already allows for the segments before the log start offset.
+            // The need of an online directory already allows for expired segments. Earlier releases do not mark them.
             let is_trimmed = |segment: &&SegmentUsage| {
                 !self.need.is_saturated
                     && segment.size_bytes > 0
-                    && segment.next_offset <= replica.start_offset
+                    && (segment.is_expired || segment.next_offset <= replica.start_offset)
             };
             let trimmed = replica.segments.iter().filter(is_trimmed);
             let space = replica.space().without(trimmed.clone().map(SegmentUsage::space).sum());
@@ -214,7 +214,8 @@ impl TopicAdvisor<'_> {
             let log = self.inventory.offsets(&replica.name());
             replica.deletes && !replica.is_tiered && log.is_some_and(|log| log.end <= replica.high_watermark)
         };
-        let size_bytes: u64 = self.here.iter().map(|replica| replica.size_bytes()).sum();
+        let segments = self.here.iter().flat_map(|replica| &replica.segments);
+        let size_bytes: u64 = segments.filter(|it| !it.is_expired).map(|it| it.size_bytes).sum();
         let kept_bytes = size_bytes.saturating_sub(freed_bytes).checked_div(self.here.len() as u64)?;
         if !self.here.iter().all(is_whole) || kept_bytes < 2 * SEGMENT_BYTES_MIN {
             return None;

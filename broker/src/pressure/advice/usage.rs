@@ -99,6 +99,9 @@ pub(crate) struct SegmentUsage {
     pub(crate) inodes: u64,
     /// Whether the segment's file was deleted externally while the broker was running.
     pub(crate) is_removed: bool,
+    /// Whether it waits for the next retention check of an online directory, whose need already allows for that.
+    #[serde(default)]
+    pub(crate) is_expired: bool,
 }
 
 /// The space that compaction would free.
@@ -153,7 +156,11 @@ impl std::iter::Sum for Freed {
 }
 
 impl SegmentUsage {
+    /// What its deletion takes off the directory's need.
     pub(super) const fn space(&self) -> Freed {
+        if self.is_expired {
+            return Freed::bytes(0);
+        }
         Freed { bytes: self.disk_bytes, inodes: self.inodes }
     }
 }

@@ -72,6 +72,17 @@ impl PartitionLog {
         self.administer(|log| log.usage()).await
     }
 
+    /// The offset before which the next retention check deletes the segments.
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled, or a file cannot be opened.
+    pub async fn expired_end(&self) -> Result<Offset, PartitionError> {
+        if !self.is_configured() {
+            return Ok(Offset(0));
+        }
+        self.administer(|log| log.expired_end(now_ms())).await
+    }
+
     /// The limit on splitting a segment in a full log directory: the most record bytes that can be copied out of the
     /// segment so that the rest of it can be deleted.
     ///

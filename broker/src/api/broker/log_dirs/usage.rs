@@ -219,12 +219,14 @@ async fn measure(
         positions.extend(find_split(log, split).await);
     }
 
+    let expired_end = if directory.state == State::Online { log.expired_end().await.ok() } else { None };
     let segments = usage.segments.iter().map(|segment| SegmentUsage {
         next_offset: segment.offsets.end.0,
         size_bytes: segment.size_bytes,
         disk_bytes: segment.disk_bytes,
         inodes: segment.inodes,
         is_removed: segment.is_removed,
+        is_expired: expired_end.is_some_and(|end| segment.offsets.start < end),
     });
     let damage = log.damage().into_iter().map(|damage| DamagedRange {
         first_offset: damage.offsets.start.0,

@@ -4,6 +4,8 @@ use std::fs::Metadata;
 use std::ops::AddAssign;
 use std::os::unix::fs::MetadataExt as _;
 
+use wire::ids::Offset;
+
 use crate::FileError;
 use crate::log::Log;
 use crate::log::compaction::SplitBudget;
@@ -46,6 +48,18 @@ impl AddAssign for PendingDeletions {
 }
 
 impl Log {
+    /// The offset before which a retention check at `now_ms` would delete the segments.
+    pub(crate) fn expired_end(&self, now_ms: i64) -> Result<Offset, FileError> {
+        let count = self.expired_segments(now_ms)?;
+        let view = self.shared.read();
+        Ok(view.segments().nth(count).map_or(view.end_offset, |segment| segment.base_offset))
+    }
+
+    fn expired_segments(&self, now_ms: i64) -> Result<usize, FileError> {
+        let high_watermark = self.shared.read().high_watermark;
+        self.deletable_segments(now_ms, high_watermark)
+    }
+
     /// `retention_at_ms` is absent if retention does not run for this log, and `split_budget` if its directory
     /// splits no segments.
     pub(crate) fn pending_deletions(
@@ -58,8 +72,7 @@ impl Log {
         files.filter(|file| file.nlink() == 1).for_each(|file| pending += PendingDeletions::of_file(&file));
 
         if let Some(now_ms) = retention_at_ms {
-            let high_watermark = self.shared.read().high_watermark;
-            let count = self.deletable_segments(now_ms, high_watermark)?;
+            let count = self.expired_segments(now_ms)?;
             for segment in self.shared.read().segments().take(count) {
                 pending += PendingDeletions::in_segments(segment.size_bytes(), SEGMENT_INODES);
             }
