@@ -41,17 +41,17 @@ impl Pressure {
         report
     }
 
-    /// Fills in the shortage of each directory that is saturated or past its high watermark. Returns the space that
-    /// the logs must give up for each online directory that needs more.
+    /// Fills in the shortage of each directory that is saturated, past its high watermark or catching up. Returns the
+    /// space that the logs must give up for each online directory that needs more.
     async fn add_shortages(&self, report: &mut PressureReport) -> HashMap<DirectoryId, Freed> {
         let mut wanted = HashMap::new();
         let statuses = self.logs.directories();
         for directory in &mut report.directories {
             // The report is of the last sample, and the directory may have filled since.
-            directory.is_saturated |=
-                statuses.iter().any(|it| it.id == Some(directory.id) && it.state == State::Saturated);
+            let status = statuses.iter().find(|it| it.id == Some(directory.id));
+            directory.is_saturated |= status.is_some_and(|it| it.state == State::Saturated);
             directory.processed = self.processed(directory);
-            if !directory.is_short() {
+            if !directory.is_short() && !status.is_some_and(|it| self.observe_catch_up(directory.id, it)) {
                 continue;
             }
             let pending = self.logs.pending_deletions(directory.id).await;
@@ -122,13 +122,15 @@ impl Pressure {
             }
         };
         let is_relieved = self.reliefs.lock().observe(last.id, &status, Instant::now());
-        let is_catching_up = self.observe_catch_up(last.id, &status) && !self.is_needed_for_writes(last.id);
+        let has_backlog = self.observe_catch_up(last.id, &status);
         Some(Shortage {
             needed_bytes,
             needed_inodes,
             deleted_bytes: pending.bytes,
+            usable_bytes: Some(status.usable_bytes),
             is_relieved,
-            is_catching_up,
+            has_backlog,
+            is_catching_up: has_backlog && !self.is_needed_for_writes(last.id),
             return_ballast_bytes: self.logs.ballast_bytes_min(last.id),
             is_unknown: false,
         })

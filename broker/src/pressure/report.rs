@@ -134,16 +134,21 @@ pub(crate) struct Shortage {
     pub(crate) needed_inodes: u64,
     /// The bytes of deleted and expired records that are still on the disk.
     pub(crate) deleted_bytes: u64,
+    /// The free bytes just after `deleted_bytes` were measured. `None` from earlier releases.
+    #[serde(default)]
+    pub(crate) usable_bytes: Option<u64>,
     /// Whether the directory has just come back online, and still has most of the space that it came back with.
     pub(crate) is_relieved: bool,
-    /// Whether the directory came back online, its followers have not caught up since, and producers can do without it.
-    /// It may be saturated again.
+    /// Whether the directory came back online, and its followers have not caught up since. It may be saturated again.
+    #[serde(default)]
+    pub(crate) has_backlog: bool,
+    /// Whether it has a backlog, and producers can do without it.
     #[serde(default)]
     pub(crate) is_catching_up: bool,
     /// The least space that the ballast of a saturated directory takes again when it comes back online.
     #[serde(default)]
     pub(crate) return_ballast_bytes: u64,
-    /// Whether the measurement has failed. The other fields are then 0, so that no command deletes for the directory.
+    /// Whether the measurement has failed. The need is then 0, so that no command deletes for the directory.
     #[serde(default)]
     pub(crate) is_unknown: bool,
 }

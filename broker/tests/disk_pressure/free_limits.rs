@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, until};
 use crate::commands::shell::{Shell, column};
 
 const IN_VAIN: &str = "deleting every record would not be enough";
-const REFILLS: &str = "it fills again as its replicas catch up";
+pub(super) const REFILLS: &str = "it fills again as its replicas catch up";
 
 /// Saturates broker 2, which follows `t`.
 async fn saturate_follower(cluster: &Cluster) {
@@ -190,6 +190,13 @@ async fn start_with_backlog() -> (Cluster, Shell) {
     (cluster, shell)
 }
 
+pub(super) async fn start_with_throttled_backlog() -> (Cluster, Shell) {
+    let (cluster, shell) = start_with_backlog().await;
+    shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000").await;
+    shell.ok("plimsoll config set topic/t 'follower.replication.throttled.replicas=*'").await;
+    (cluster, shell)
+}
+
 async fn start_refilled() -> (Cluster, Shell, i64) {
     let (cluster, shell) = start_with_backlog().await;
     let start = refill(&cluster, &shell, "t").await;
@@ -342,9 +349,7 @@ async fn a_backlog_does_not_keep_free_from_a_follower_that_producers_need() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_run_deletes_for_the_watermark_of_a_follower_that_copies_its_backlog() {
-    let (cluster, shell) = start_with_backlog().await;
-    shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000").await;
-    shell.ok("plimsoll config set topic/t 'follower.replication.throttled.replicas=*'").await;
+    let (cluster, shell) = start_with_throttled_backlog().await;
     leave_free(disk(&cluster, 2), 64 * MIB);
     until_directory(&cluster, 2, 0, "state", "online").await;
     until_directory(&cluster, 2, 0, "watermark_level", "normal").await;

@@ -1,7 +1,10 @@
 //! The dry run of `plimsoll free` agrees with the real one, and both succeed only if the directories stay online.
 
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 use serde_json::json;
 
+use super::free_limits::{REFILLS, start_with_throttled_backlog};
 use super::support::*;
 use crate::cluster::{Cluster, until};
 use crate::commands::shell::{Shell, column};
@@ -64,5 +67,56 @@ async fn a_trim_gains_nothing_from_segments_that_have_expired() {
     assert_eq!(report["directories"][0]["needed_bytes"], 0);
     // Four segments expire, and the 3 MiB that it then lacks cost five more.
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(36..96));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_sees_a_backlog_before_picking_and_learns_that_it_does_not_fit() {
+    let (cluster, shell) = start_with_throttled_backlog().await;
+    let options = shell.json("plimsoll free --dry-run").await["options"].take();
+    assert_eq!(options[0]["risk"], "oldest_records");
+    let (is_done, shown) = shell.on_terminal("plimsoll free --wait 5s", "1\ny\nq\n").await;
+    let (before, after) = shown.split_once("Pick an option").unwrap();
+    assert!(before.contains("MiB more as its replicas catch up"), "{shown}");
+    assert!(!is_done && after.contains("as its replicas catch up"), "{shown}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_counts_below_the_watermark_and_if_producers_need_the_follower() {
+    let (cluster, shell) = start_with_throttled_backlog().await;
+    for _ in 0..140 {
+        cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
+    }
+    leave_free(disk(&cluster, 2), 48 * MIB);
+    until_directory(&cluster, 2, 0, "state", "online").await;
+    until_directory(&cluster, 2, 0, "watermark_level", "normal").await;
+    for min_isr in [1, 2] {
+        shell.ok(&format!("plimsoll config set topic/t min.insync.replicas={min_isr} --yes")).await;
+        for mode in ["--lossless --dry-run", "--lossless", ""] {
+            shell.fails(&format!("plimsoll free --wait 1s {mode}"), REFILLS).await;
+        }
+    }
+    leave_free(disk(&cluster, 2), 100 * MIB);
+    shell.ok("plimsoll free --lossless --dry-run && plimsoll free --lossless").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_directory_that_fails_is_not_freed() {
+    let (cluster, disks) = start_with_two_disks().await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 16).await;
+    shell.ok(&format!("plimsoll partition move t-0 --directory=1={}", disks[1].path().display())).await;
+    until("the log has moved", async || disks[1].path().join("t-0").exists()).await;
+    cluster.produce_until_accepted("t", "moved", 100).await;
+    leave_free(&disks[1], 0);
+    cluster.produce("t", "refused", RECORD_BYTES).await.unwrap_err();
+    until_directory(&cluster, 1, 1, "state", "saturated").await;
+
+    // It fails when it has space again, and writes its ballast.
+    let broken = Rule::new("broken", Effect::Errno(ErrorNumber(Errno::IO))).on([Operation::Write]);
+    disks[1].faults().add(broken.at("**/*ballast*")).unwrap();
+    shell.fails("plimsoll free --up-to oldest-records --yes", "it is offline now").await;
     cluster.stop().await;
 }

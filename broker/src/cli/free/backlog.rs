@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
+use admin::terminal::Progress;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::disks::{self, Disk, Place};
@@ -16,6 +17,18 @@ use crate::pressure::advice::usage::ReplicaUsage;
 /// A smaller backlog is not named as the reason why a directory is full.
 const BACKLOG_BYTES_MIN: u64 = 1 << 20;
 
+/// The places of those `disks` whose replicas may have fallen behind for lack of space.
+pub(super) fn places(disks: &[Disk]) -> Vec<Place> {
+    disks.iter().filter(|disk| disk.may_have_backlog).map(|disk| disk.place.clone()).collect()
+}
+
+/// The size of each backlog among `disks` that is worth naming.
+pub(super) async fn sizes(admin: &Admin, disks: &[Disk]) -> anyhow::Result<HashMap<Place, u64>> {
+    let mut backlogs = measure(admin, &places(disks), |_| Some(0)).await?;
+    backlogs.retain(|_, bytes| *bytes > BACKLOG_BYTES_MIN);
+    Ok(backlogs)
+}
+
 /// Returns those of `places` that have no room for what their replicas lack, each with that many bytes. Both figures
 /// change while the replicas catch up, so this first waits up to `timeout` for the rest to fit, or to fill a directory.
 pub(super) async fn too_large(
@@ -24,6 +37,7 @@ pub(super) async fn too_large(
     timeout: Duration,
 ) -> anyhow::Result<Vec<(Disk, u64)>> {
     let started = Instant::now();
+    let mut progress = Progress::default();
     loop {
         let backlogs = measure(admin, places, |_| Some(0)).await?;
         let (mut found, mut is_any_full) = (Vec::new(), false);
@@ -44,6 +58,7 @@ pub(super) async fn too_large(
         if found.is_empty() || is_any_full || started.elapsed() >= timeout {
             return Ok(found);
         }
+        progress.show("Waiting to see whether the replicas have room to catch up");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -54,9 +69,6 @@ pub(super) async fn would_be_too_large<'a>(
     disks: Vec<&'a Disk>,
     rehearsal: &Rehearsal<'_>,
 ) -> anyhow::Result<Vec<(&'a Disk, u64)>> {
-    if disks.is_empty() {
-        return Ok(Vec::new());
-    }
     let places: Vec<_> = disks.iter().map(|disk| disk.place.clone()).collect();
     let backlogs = measure(admin, &places, |name| rehearsal.trimmed_end(name)).await?;
     let lacking = disks.into_iter().filter_map(|disk| Some((disk, *backlogs.get(&disk.place)?)));
@@ -70,6 +82,9 @@ async fn measure(
     places: &[Place],
     start_of: impl Fn(&TopicPartition) -> Option<i64>,
 ) -> anyhow::Result<HashMap<Place, u64>> {
+    if places.is_empty() {
+        return Ok(HashMap::new());
+    }
     let brokers = BTreeSet::from_iter(places.iter().map(|place| BrokerId(place.broker)));
     let topics = admin.all_topics().await?;
     let mut backlogs = HashMap::new();

@@ -51,11 +51,14 @@ pub(super) struct Disk {
     #[serde(skip)]
     pub(super) is_need_unknown: bool,
     /// The bytes of deleted and expired records that are still on the disk. It is measured only if the directory is
-    /// saturated or past its high watermark.
+    /// saturated, past its high watermark or catching up.
     pub(super) deleted_bytes: u64,
     /// Whether it has just come back online, or is online and catching up. Nothing more is then deleted for it
     /// unattended.
     pub(super) is_relieved: bool,
+    /// Whether it is saturated, or its followers have not caught up since it was.
+    #[serde(skip)]
+    pub(super) may_have_backlog: bool,
     /// Whether its followers have not caught up since it came back online, and producers can do without it.
     #[serde(skip)]
     pub(super) is_catching_up: bool,
@@ -87,10 +90,6 @@ impl Disk {
 
     pub(super) fn is_held(&self) -> bool {
         self.is_full() && self.is_return_held
-    }
-
-    pub(super) fn may_have_backlog(&self) -> bool {
-        self.is_full() || self.is_catching_up
     }
 
     pub(super) const fn needed(&self) -> Freed {
@@ -129,7 +128,7 @@ impl Disk {
                 place: Place { broker: broker.report.broker, path: directory.path.clone() },
                 state: directory.state.clone(),
                 total_bytes: directory.total_bytes,
-                usable_bytes: directory.usable_bytes,
+                usable_bytes: shortage.and_then(|it| it.usable_bytes).unwrap_or(directory.usable_bytes),
                 excess_bytes: measured.map_or(0, |it| it.excess_bytes),
                 excess_inodes: measured.and_then(|it| it.inodes).map_or(0, |inodes| inodes.excess),
                 needed_bytes: need.missing.bytes,
@@ -137,6 +136,7 @@ impl Disk {
                 is_need_unknown: shortage.is_some_and(|it| it.is_unknown),
                 deleted_bytes: need.deleted_bytes,
                 is_relieved: shortage.is_some_and(|it| it.is_relieved) || (is_catching_up && !is_full),
+                may_have_backlog: is_full || shortage.is_some_and(|it| it.has_backlog),
                 is_catching_up,
                 is_refilled: is_catching_up && is_full,
                 fill_bytes_per_second: measured.and_then(|it| it.forecast.fill_bytes_per_second),

@@ -90,12 +90,10 @@ impl Free {
         };
         run.look().await?;
         let before = run.survey.directories.clone();
-        let was_full = run.survey.full().next().is_some();
-        let result = match risk_max {
-            _ if self.consent.is_dry_run() => run.rehearse(risk_max).await,
-            Some(risk_max) => run.automatically(risk_max).await,
-            None if is_interactive() => run.interactively(was_full).await,
-            None => run.show_only(),
+        let result = if self.consent.is_dry_run() {
+            run.rehearse(risk_max).await
+        } else {
+            run.free_space(risk_max, &before).await
         };
 
         let report = Report { applied: &run.applied, planned: &run.planned, survey: &run.survey };

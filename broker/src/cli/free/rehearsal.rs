@@ -9,7 +9,7 @@ use super::disks::{Disk, Place};
 use super::planner::Planner;
 use super::policy::{Policy, is_deletion};
 use crate::pressure::advice::usage::Freed;
-use crate::pressure::advice::{Action, Risk};
+use crate::pressure::advice::{Action, Risk, WorkKind};
 
 /// What a run would do if each option freed what it promises. A later trim may turn out smaller, because it is planned
 /// again.
@@ -69,11 +69,12 @@ impl<'a> Rehearsal<'a> {
     /// The most that a directory could take once the run has ended, and it is online.
     pub(super) fn room_bytes(&self, disk: &Disk) -> u64 {
         let by_steps = self.freed.iter().filter(|((place, _), _)| *place == disk.place);
-        let by_work = self.work.iter().filter(|work| work.gain.place == disk.place);
+        let by_work =
+            self.work.iter().filter(|work| work.gain.place == disk.place && work.kind != WorkKind::Deletion);
         let freed_bytes: u64 =
             by_steps.map(|(_, freed)| freed.bytes).chain(by_work.map(|work| work.gain.freed_bytes)).sum();
         let ballast_bytes = if disk.is_full() { disk.return_ballast_bytes } else { 0 };
-        (disk.usable_bytes + freed_bytes).saturating_sub(ballast_bytes)
+        (disk.usable_bytes + disk.deleted_bytes + freed_bytes).saturating_sub(ballast_bytes)
     }
 
     /// The offset before which the run would trim a partition; `None` if the partition may shrink in another way.

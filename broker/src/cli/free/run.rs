@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use admin::client::Admin;
-use admin::terminal::{Failures, ask, bytes};
+use admin::terminal::{Failures, ask, bytes, is_interactive};
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
 use tokio::process::Command;
@@ -77,8 +77,10 @@ impl Run<'_> {
         .await
     }
 
-    fn show(&self, shows_commands: bool) {
-        self.free.output.text(Screen { survey: &self.survey, shows_commands });
+    async fn show(&self, shows_commands: bool) -> anyhow::Result<()> {
+        let backlogs = backlog::sizes(self.admin, &self.survey.directories).await?;
+        self.free.output.text(Screen { survey: &self.survey, backlogs, shows_commands });
+        Ok(())
     }
 
     /// Lists the options. With a `risk_max`, it also lists the steps that would be taken, and fails if they are not
@@ -87,7 +89,7 @@ impl Run<'_> {
         self.survey
             .options
             .retain(|choice| risk_max.is_none_or(|risk_max| choice.suggestion.risk <= risk_max));
-        self.show(true);
+        self.show(true).await?;
         let mut failures = Failures::default();
         if let Some(risk_max) = risk_max {
             let planner = std::mem::take(&mut self.survey.planner);
@@ -117,7 +119,7 @@ impl Run<'_> {
                 |disk: &Disk| disk.is_need_unknown || short.iter().any(|it| it.place == disk.place);
             let returning = directories
                 .iter()
-                .filter(|disk| disk.may_have_backlog() && !disk.is_held() && !has_failed(disk))
+                .filter(|disk| disk.may_have_backlog && !disk.is_held() && !has_failed(disk))
                 .collect();
             for (disk, lacking) in backlog::would_be_too_large(self.admin, returning, &rehearsal).await? {
                 let reason =
@@ -132,18 +134,36 @@ impl Run<'_> {
         failures.finish()
     }
 
-    pub(super) fn show_only(&self) -> anyhow::Result<()> {
-        self.show(true);
-        self.ensure_none(
-            Disk::is_full,
-            "without a terminal, choose with --lossless, or with --up-to RISK --yes",
-        )
+    /// Takes the options up to `risk_max`, or else those that the operator picks. Fails unless the directories that were
+    /// full `before` are online, with room to catch up.
+    pub(super) async fn free_space(&mut self, risk_max: Option<Risk>, before: &[Disk]) -> anyhow::Result<()> {
+        let were_full = backlog::places(before);
+        if let Some(risk_max) = risk_max {
+            self.automatically(risk_max, were_full.clone()).await?;
+        } else {
+            if is_interactive() {
+                self.interactively(before.iter().any(Disk::is_full)).await?;
+            } else {
+                self.show(true).await?;
+                self.ensure_none(
+                    Disk::is_full,
+                    "without a terminal, choose with --lossless, or with --up-to RISK --yes",
+                )?;
+            }
+            self.ensure_room_to_catch_up(&were_full).await?;
+        }
+
+        let mut failures = Failures::default();
+        for disk in self.survey.directories.iter().filter(|disk| were_full.contains(&disk.place)) {
+            if disk.state != "online" && !disk.is_full() {
+                failures.add(&disk.place, format_args!("it is {} now; see `plimsoll log-dirs`", disk.state));
+            }
+        }
+        failures.finish()
     }
 
-    pub(super) async fn automatically(&mut self, risk_max: Risk) -> anyhow::Result<()> {
+    async fn automatically(&mut self, risk_max: Risk, mut were_full: Vec<Place>) -> anyhow::Result<()> {
         let mut policy = Policy::new(risk_max, &self.survey.directories);
-        let were_full = self.survey.directories.iter().filter(|disk| disk.may_have_backlog());
-        let were_full: Vec<_> = were_full.map(|disk| disk.place.clone()).collect();
         let mut looked_again_since = None;
         let mut replans = 0;
         loop {
@@ -187,10 +207,13 @@ impl Run<'_> {
             self.look().await?;
         }
 
-        self.ensure_room_to_catch_up(&policy, were_full).await?;
+        let is_pending =
+            |disk: &&Disk| disk.is_return_held || (disk.is_short() && !policy.has_had_enough(disk));
+        were_full.retain(|place| !self.survey.full().filter(is_pending).any(|disk| disk.place == *place));
+        self.ensure_room_to_catch_up(&were_full).await?;
         if self.survey.directories.iter().any(|disk| policy.must_get_space(disk)) {
             self.look_at_largest().await?;
-            self.show(true);
+            self.show(true).await?;
         }
         // The size of its backlog is unknown if a leader is silent, or an ACL hides a topic.
         self.ensure_none(|disk| policy.must_get_space(disk) && disk.is_refilled, REFILLS)?;
@@ -213,19 +236,9 @@ impl Run<'_> {
 
     /// Fails for the directories among `were_full` that got the space to return, but not for their replicas' backlog.
     /// Nothing is deleted for that: it would cost every replica the records for which only this one lacks room.
-    async fn ensure_room_to_catch_up(
-        &mut self,
-        policy: &Policy,
-        mut were_full: Vec<Place>,
-    ) -> anyhow::Result<()> {
-        let is_pending =
-            |disk: &&Disk| disk.is_return_held || (disk.is_short() && !policy.has_had_enough(disk));
-        were_full.retain(|place| !self.survey.full().filter(is_pending).any(|disk| disk.place == *place));
-        if were_full.is_empty() {
-            return Ok(());
-        }
+    async fn ensure_room_to_catch_up(&mut self, were_full: &[Place]) -> anyhow::Result<()> {
         let mut failures = Failures::default();
-        for (disk, backlog_bytes) in backlog::too_large(self.admin, &were_full, self.free.wait).await? {
+        for (disk, backlog_bytes) in backlog::too_large(self.admin, were_full, self.free.wait).await? {
             failures.add(
                 &disk.place,
                 format_args!(
@@ -289,13 +302,13 @@ impl Run<'_> {
         self.look().await.map(|()| true)
     }
 
-    pub(super) async fn interactively(&mut self, was_full: bool) -> anyhow::Result<()> {
+    async fn interactively(&mut self, was_full: bool) -> anyhow::Result<()> {
         loop {
             self.wait_for_return().await?;
             if was_full && self.survey.full().next().is_none() {
                 return Ok(());
             }
-            self.show(false);
+            self.show(false).await?;
             if self.survey.options.is_empty() {
                 return self.ensure_none(Disk::is_full, "no option frees anything");
             }

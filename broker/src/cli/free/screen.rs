@@ -1,10 +1,11 @@
 //! Formats the state of the log directories and the ways to free space as text.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 
 use admin::terminal::{Table, bytes, list};
 
+use super::disks::Place;
 use super::survey::Survey;
 use crate::cli::advice::heading;
 
@@ -13,6 +14,7 @@ const INDENT: &str = "                 ";
 
 pub(super) struct Screen<'a> {
     pub(super) survey: &'a Survey,
+    pub(super) backlogs: HashMap<Place, u64>,
     pub(super) shows_commands: bool,
 }
 
@@ -28,6 +30,15 @@ impl fmt::Display for Screen<'_> {
         for disk in directories.iter().filter(|disk| disk.needed_bytes > 0) {
             let goal = if disk.is_full() { "come back online" } else { "get below its high disk watermark" };
             writeln!(f, "{} needs {} to {goal}.", disk.place, bytes(disk.needed_bytes))?;
+        }
+        for place in directories.iter().map(|disk| &disk.place) {
+            if let Some(backlog_bytes) = self.backlogs.get(place) {
+                writeln!(
+                    f,
+                    "{place} needs room for {} more as its replicas catch up.",
+                    bytes(*backlog_bytes)
+                )?;
+            }
         }
         for note in notes {
             writeln!(f, "On {}: {}", brokers(&note.brokers), note.text)?;
