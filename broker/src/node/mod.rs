@@ -134,6 +134,15 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(properties: Properties) -> Result<Self, StartError> {
+        Self::start_unless(properties, &CancellationToken::new()).await
+    }
+
+    /// Like [`Self::start`], but ends early once `cancel` is cancelled. The node may then serve no clients, and is only
+    /// to be stopped. Dropping the future instead would count as an unclean shutdown.
+    pub(crate) async fn start_unless(
+        properties: Properties,
+        cancel: &CancellationToken,
+    ) -> Result<Self, StartError> {
         let began_at = Instant::now();
         check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;
@@ -174,7 +183,7 @@ impl Node {
 
         let mut addresses = controller.as_ref().map_or_else(Vec::new, |running| running.addresses().to_vec());
         let mut broker = None;
-        if node.is_broker {
+        if node.is_broker && !cancel.is_cancelled() {
             let controllers = controller_addresses(&config, &node, &security, &addresses);
             let parts = Parts {
                 config,
@@ -185,13 +194,15 @@ impl Node {
                 security,
                 ballast,
             };
-            let (listening, running) = RunningBroker::start(parts, admission, &metrics).await?;
+            let (listening, running) = RunningBroker::start(parts, admission, &metrics, cancel).await?;
             addresses.splice(0..0, listening);
             broker = Some(running);
         }
 
-        metrics.started(controller.as_ref(), broker.as_ref());
-        tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?began_at.elapsed(), "started");
+        if !cancel.is_cancelled() {
+            metrics.started(controller.as_ref(), broker.as_ref());
+            tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?began_at.elapsed(), "started");
+        }
         Ok(Self { cluster_id, addresses, controller, broker, metrics })
     }
 
@@ -238,6 +249,7 @@ impl RunningBroker {
         parts: Parts,
         admission: Arc<Admission>,
         metrics: &ServedMetrics,
+        cancel: &CancellationToken,
     ) -> Result<(Vec<(String, SocketAddr)>, Self), StartError> {
         let Parts { config, node, cluster_id, properties, controllers, security, ballast } = parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
@@ -368,8 +380,13 @@ impl RunningBroker {
         let reload = Arc::clone(&server.service.security).follow(move || configured.clone());
         running.connections.spawn(reloading.clone().run_until_cancelled_owned(reload));
         let reloading = reloading.drop_guard();
-        let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
-        server.service.await_acls().await;
+        let can_serve = async {
+            let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
+            server.service.await_acls().await;
+        };
+        if cancel.run_until_cancelled(can_serve).await.is_none() {
+            return Ok((Vec::new(), running));
+        }
         drop(reloading);
         let broker = &server.service;
         if let Err(error) = broker.security.apply_before_serving(&broker.levels(&broker.image())).await {
@@ -387,8 +404,10 @@ impl RunningBroker {
     /// Hands over leadership, finishes in-flight requests, and closes the logs.
     async fn stop(self) {
         let max_wait = if self.hands_over { HANDOVER_MAX } else { Duration::ZERO };
-        let epoch = self.lifecycle.broker_status().borrow().epoch;
+        let broker_status = self.lifecycle.broker_status();
         self.lifecycle.stop(max_wait).await;
+        // A broker that has not registered has had no role, so its last shutdown still counts.
+        let epoch = broker_status.borrow().epoch.or(self.logs.last_epoch());
         self.stop.cancel();
         self.shares.stop().await;
         // Stop the coordinators before waiting for the connections. That answers pending group requests with

@@ -1,13 +1,16 @@
 //! Tests of signal handling, and of restarts with the same or replaced volumes.
 
 use std::fs;
+use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use quotafs::fault::{Effect, Operation, Rule};
 use rustix::process::Signal;
 
 use super::{BOTH, create_topic, has_problem};
 use crate::monitoring::process::{Process, cluster, started};
+use crate::wait::until;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_broker_registers_again_within_its_session() {
@@ -47,6 +50,44 @@ async fn sighup_shuts_a_node_down_cleanly() {
     let [mut node] = started([BOTH], &[]).await;
     node.stop(Signal::HUP).await;
     assert!(node.data().join(".kafka_cleanshutdown").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_during_start_up_keeps_the_last_shutdown_clean_or_unclean() {
+    let [mut node, mut other] = started([BOTH, "controller"], &[]).await;
+    create_topic(&node, "t", 1).await;
+    until("the log exists", async || node.data().join("t-0/partition.metadata").exists()).await;
+    node.stop(Signal::TERM).await;
+    other.stop(Signal::KILL).await;
+    let marker = node.data().join(".kafka_cleanshutdown");
+    let epoch = || {
+        serde_json::from_slice::<serde_json::Value>(&fs::read(&marker).unwrap()).unwrap()["brokerEpoch"]
+            .as_i64()
+    };
+    let clean_epoch = epoch();
+    assert!(clean_epoch >= Some(0));
+    let stop_without_quorum = async |node: &mut Process, signal| {
+        node.start();
+        node.until_response("/health", 503, "waiting for the controller").await;
+        node.stop(signal).await;
+    };
+
+    stop_without_quorum(&mut node, Signal::TERM).await;
+    assert_eq!(epoch(), clean_epoch);
+
+    let hang = Rule::new("hang", Effect::Hang).on([Operation::Open]).at("**/t-0/*.log");
+    node.disk.faults().add(hang).unwrap();
+    node.start();
+    until("it loads the log", async || node.disk.faults().wait_for_hits("hang", 1, Duration::ZERO)).await;
+    node.signal(Signal::TERM);
+    node.until_logged(&["signal during start-up"]).await;
+    node.disk.faults().clear();
+    until("the process exits", async || node.has_exited()).await;
+    assert_eq!(epoch(), clean_epoch);
+
+    stop_without_quorum(&mut node, Signal::KILL).await;
+    stop_without_quorum(&mut node, Signal::TERM).await;
+    assert_eq!(epoch(), Some(-1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,7 +151,7 @@ async fn systemd_is_told_what_a_starting_node_waits_for() {
                 socket.recv(&mut message).await.unwrap();
             }
         };
-        tokio::time::timeout(std::time::Duration::from_secs(60), received).await.expect(wanted);
+        tokio::time::timeout(Duration::from_secs(60), received).await.expect(wanted);
     };
     nodes[0].set(&[("NOTIFY_SOCKET", path.to_str().unwrap())]);
     nodes[0].start();
@@ -140,6 +181,6 @@ async fn an_acknowledged_trim_survives_a_kill() {
     node.start();
     node.until_ready().await;
     let client = node.client().await;
-    crate::wait::until("it leads", async || fetch(&client, id, 5).await.0 == 0).await;
+    until("it leads", async || fetch(&client, id, 5).await.0 == 0).await;
     assert_eq!(fetch(&client, id, 0).await.0, 1, "offset 0 is not out of range");
 }
