@@ -42,6 +42,10 @@ async fn connect(controller: &Process) -> Client {
     Client::connect(format!("{}:9093", controller.host), "the-client").await.unwrap()
 }
 
+fn slow_syncs(delay_ms: u64) -> Rule {
+    Rule::new("slow", Effect::DelayMs(delay_ms)).on([Operation::Fsync, Operation::Fdatasync])
+}
+
 /// The leader epochs of the partitions that are online.
 async fn leader_epochs(broker: &Process) -> Vec<i32> {
     let response = broker.client().await.call(MetadataRequest::default().with_topics(None)).await.unwrap();
@@ -60,8 +64,7 @@ async fn a_broker_keeps_its_session_while_a_slow_controller_opens_its_reserve() 
     let epochs = leader_epochs(&broker).await;
 
     // The requests time out for longer than a session, which the controller extends only once.
-    let slow = Rule::new("slow", Effect::DelayMs(5500)).on([Operation::Fsync, Operation::Fdatasync]);
-    controller.disk.faults().add(slow.only(Only { hits: Some(3), ..Only::default() })).unwrap();
+    controller.disk.faults().add(slow_syncs(5500).only(Only { hits: Some(3), ..Only::default() })).unwrap();
     broker.fill();
     assert_ne!(produce(&broker, "t", 100_000).await, 0);
     let is_slow = async || controller.disk.faults().wait_for_hits("slow", 3, Duration::ZERO);
@@ -70,6 +73,28 @@ async fn a_broker_keeps_its_session_while_a_slow_controller_opens_its_reserve() 
     command(&broker, "config set topic/t segment.ms=100000000 --yes").await;
     assert!(!controller.log().contains("fencing broker"));
     assert_eq!(leader_epochs(&broker).await, epochs);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_registers_although_a_commit_takes_longer_than_it_waits() {
+    let [mut controller, mut broker] = cluster(["controller", "broker"], &[]);
+    controller.start();
+    controller.until_ready().await;
+    // A commit takes two syncs.
+    controller.disk.faults().add(slow_syncs(2600)).unwrap();
+    broker.start();
+    broker.until_logged(&["from=Registering to=Fenced"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_controller_commits_although_a_sync_takes_longer_than_the_pause_between_probes() {
+    // The disk is probed four times within this timeout.
+    let [controller, broker] =
+        started(["controller", "broker"], &[("KAFKA_LOG_DIR_STALL_TIMEOUT_MS", "10000")]).await;
+    controller.disk.faults().add(slow_syncs(2800)).unwrap();
+    until("a probe has begun", async || controller.disk.faults().wait_for_hits("slow", 2, Duration::ZERO))
+        .await;
+    command(&broker, "topic create t").await;
 }
 
 /// Forwards a connection. While `dropped` has a number, it drops registrations and counts them there.

@@ -58,7 +58,7 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
     let epoch = same_incarnation.as_ref().map_or(BrokerEpoch(draft.next_offset().0), |broker| broker.epoch);
     let is_new = same_incarnation.is_none();
     let previous_epoch = BrokerEpoch(request.previous_broker_epoch);
-    draft.push(RegisterBrokerRecord {
+    let record = RegisterBrokerRecord {
         broker_id: id,
         incarnation_id: request.incarnation_id,
         broker_epoch: epoch,
@@ -70,7 +70,11 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         log_dirs: directories,
         cordoned_log_dirs: same_incarnation.and_then(|broker| broker.cordoned),
         ..Default::default()
-    });
+    };
+    // If a commit takes longer than the broker waits, a retry that needed another one would time out too.
+    if registered != Some(BrokerImage::from(record.clone())) {
+        draft.push(record);
+    }
 
     if is_new {
         // A broker reports its previous epoch only after a clean shutdown. After an unclean one, its replicas may

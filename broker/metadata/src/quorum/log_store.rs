@@ -37,7 +37,7 @@ enum Job {
     Rewrite(Option<LogId<u64>>, Vec<Entry>, Done),
     Vote(Vote, Done),
     Reserve(u64, oneshot::Sender<()>),
-    Probe,
+    Probe(oneshot::Sender<()>),
 }
 
 #[derive(Debug, Default)]
@@ -165,10 +165,12 @@ impl LogStore {
         tried
     }
 
-    /// Queues a write that changes nothing, so that an idle member notices a stalled disk.
+    /// Makes a write that changes nothing, so that an idle member notices a stalled disk.
     pub(super) async fn probe(&self) {
-        // Ignore the error: it only means that the log writer has shut down.
-        let _ = self.write(Job::Probe).await;
+        let (done, tried) = oneshot::channel();
+        // Ignore the errors: they only mean that the log writer has shut down.
+        let _ = self.write(Job::Probe(done)).await;
+        let _ = tried.await;
     }
 
     async fn write(&self, job: Job) -> Result<(), io::Error> {
@@ -232,12 +234,15 @@ impl Worker {
                     self.flushed.push(callback);
                     more()
                 }
-                Job::Probe => {
+                Job::Probe(done) => {
+                    // The sync of a waiting append serves as well.
                     if self.failure.is_none()
+                        && self.flushed.is_empty()
                         && let Err(error) = self.journal.probe()
                     {
                         tracing::debug!(%error, "the probe of the metadata disk failed");
                     }
+                    let _ = done.send(());
                     more()
                 }
                 Job::Rewrite(purged, entries, done) => self.finish(done, |journal| {
