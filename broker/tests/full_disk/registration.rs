@@ -6,7 +6,9 @@ use std::time::Duration;
 use kafka_protocol::messages::broker_registration_request::Feature;
 use kafka_protocol::messages::{ApiKey, BrokerHeartbeatRequest, BrokerRegistrationRequest, MetadataRequest};
 use quotafs::QuotaDir;
-use quotafs::fault::{Effect, Only, Operation, Rule};
+use quotafs::fault::{Effect, ErrorNumber, Only, Operation, Rule};
+use rustix::io::Errno;
+use rustix::process::Signal;
 use storage::MetaProperties;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -200,4 +202,25 @@ async fn a_directory_returns_after_a_late_heartbeat_has_reported_it_offline() {
         epochs.len() == 2 && epochs != before
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_controller_stops_listing_a_silent_broker_whose_disk_has_failed() {
+    let [mut controller, failed, other] = started(["controller", "broker", "broker"], &[]).await;
+    command(&other, "topic create t --replicas 2").await;
+    until_produced(&failed, "t").await;
+    failed.disk.faults().add(Rule::new("broken", Effect::Errno(ErrorNumber(Errno::IO)))).unwrap();
+    assert_ne!(produce(&failed, "t", 1000).await, 0);
+    failed.until_logged(&["from=Serving to=Fenced"]).await;
+    let client = other.client().await;
+    let listed = async || client.call(MetadataRequest::default()).await.unwrap().brokers.len();
+    // A broker that knows a later topic also knows of the fencing.
+    command(&other, "topic create later --replicas 3").await;
+    until_produced(&other, "later").await;
+    until("the failed broker is listed", async || listed().await == 2).await;
+
+    controller.stop(Signal::KILL).await;
+    failed.signal(Signal::STOP);
+    controller.start();
+    until("clients are no longer sent to it", async || listed().await == 1).await;
 }
