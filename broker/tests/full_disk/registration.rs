@@ -96,7 +96,7 @@ async fn a_controller_commits_although_a_sync_takes_longer_than_the_pause_betwee
     controller.disk.faults().add(slow_syncs(2800)).unwrap();
     until("a probe has begun", async || controller.disk.faults().wait_for_hits("slow", 2, Duration::ZERO))
         .await;
-    command(&broker, "topic create t").await;
+    command(&broker, "topic create t --timeout 1m").await;
 }
 
 /// Forwards a connection. While `dropped` has a number, it drops registrations and counts them there.
