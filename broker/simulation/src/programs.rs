@@ -39,10 +39,7 @@ fn serve() -> anyhow::Result<()> {
         signal.send(())
     });
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
-        let node = tokio::select! {
-            node = Node::start(properties) => node?,
-            _ = &mut signalled => return Ok(()),
-        };
+        let Some(node) = Node::start_unless(properties, &mut signalled).await? else { return Ok(()) };
         let _ = signalled.await;
         node.until_safe_to_stop().await;
         node.stop().await;

@@ -27,7 +27,6 @@ mod status;
 mod strays;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use admin::commands::{
     AclCommand, ConfigCommand, GroupCommand, PartitionCommand, TopicCommand, TransactionCommand, UserCommand,
@@ -38,7 +37,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Properties;
-use crate::node::{Node, StartError};
+use crate::node::Node;
 use noun::Noun;
 
 /// A Kafka-compatible broker that stays up when its disks fill.
@@ -248,19 +247,18 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
         }
     };
     let mut hang_up = std::pin::pin!(hang_up::listen()?);
-    let cancel = CancellationToken::new();
-    let mut starting = Box::pin(Node::start_unless(properties, &cancel));
-    let node = tokio::select! {
-        node = &mut starting => Some(node?),
-        () = stop_signal() => None,
-        () = &mut hang_up => None,
-    };
-    let Some(node) = node else {
-        tracing::info!("received a signal during start-up; shutting down");
+    let stopping = CancellationToken::new();
+    let second_signal = async {
+        tokio::select! {
+            () = stop_signal() => {}
+            () = &mut hang_up => {}
+        }
         notify_systemd(NotifyState::Stopping);
-        cancel.cancel();
-        return unless_signalled(stop_once_loaded(starting), stop_signal()).await?;
+        stopping.cancel();
+        stop_signal().await;
     };
+    let starting = Node::start_unless(properties, stopping.cancelled());
+    let Some(node) = unless_signalled(starting, second_signal).await?? else { return Ok(()) };
     started(&node);
     notify_systemd(NotifyState::Ready);
     notify_systemd(NotifyState::Status("running"));
@@ -279,25 +277,12 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
     unless_signalled(node.stop(), stop_signal()).await
 }
 
-/// Stops a node whose start is cancelled. Loading the logs cannot be, so a long recovery is left to the next start.
-async fn stop_once_loaded(starting: impl Future<Output = Result<Node, StartError>>) -> anyhow::Result<()> {
-    /// With the controlled shutdown, this leaves ten of the 30 seconds that Kubernetes allows for closing the logs.
-    const LOADING_MAX: Duration = Duration::from_secs(10);
-    match tokio::time::timeout(LOADING_MAX, starting).await {
-        Ok(node) => node?.stop().await,
-        Err(_) => {
-            tracing::warn!("exiting while the node is still loading; the shutdown may count as unclean")
-        }
-    }
-    Ok(())
-}
-
 async fn unless_signalled<T>(
-    shutdown: impl Future<Output = T>,
+    work: impl Future<Output = T>,
     signal: impl Future<Output = ()>,
 ) -> anyhow::Result<T> {
     tokio::select! {
-        result = shutdown => Ok(result),
+        result = work => Ok(result),
         () = signal => Err(anyhow::anyhow!("exiting before shutdown completed")),
     }
 }

@@ -53,6 +53,10 @@ use metrics::ServedMetrics;
 /// `controlled.shutdown.wait.ms` take at most 20 of them, which leaves ten for closing the logs.
 const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
+/// How long a stop waits for the logs to load, which cannot be cancelled. It takes the place of
+/// `controlled.shutdown.wait.ms`.
+const LOADING_MAX: Duration = Duration::from_secs(10);
+
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -134,15 +138,35 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(properties: Properties) -> Result<Self, StartError> {
-        Self::start_unless(properties, &CancellationToken::new()).await
+        Self::start_until(properties, &CancellationToken::new()).await
     }
 
-    /// Like [`Self::start`], but ends early once `cancel` is cancelled. The node may then serve no clients, and is only
-    /// to be stopped. Dropping the future instead would count as an unclean shutdown.
-    pub(crate) async fn start_unless(
+    /// Like [`Self::start`], but if `signal` completes first, stops what has started and returns `None`. Dropping a
+    /// start instead makes the last shutdown count as unclean.
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub async fn start_unless(
         properties: Properties,
-        cancel: &CancellationToken,
-    ) -> Result<Self, StartError> {
+        signal: impl Future,
+    ) -> Result<Option<Self>, StartError> {
+        let cancel = CancellationToken::new();
+        let mut starting = Box::pin(Self::start_until(properties, &cancel));
+        tokio::select! {
+            biased;
+            _ = signal => cancel.cancel(),
+            node = &mut starting => return node.map(Some),
+        }
+        tracing::info!("received a signal during start-up; shutting down");
+        match tokio::time::timeout(LOADING_MAX, starting).await {
+            Ok(node) => node?.stop().await,
+            Err(_) => tracing::warn!("the node is still loading, so its shutdown may count as unclean"),
+        }
+        Ok(None)
+    }
+
+    /// Once `cancel` is cancelled, this may return a node that serves no clients.
+    async fn start_until(properties: Properties, cancel: &CancellationToken) -> Result<Self, StartError> {
         let began_at = Instant::now();
         check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;

@@ -42,6 +42,7 @@ pub(super) fn draw(random: &mut Random) -> Cluster {
         timer_slack_ms: random.pick(&[1, 20, 50, 50, 50, 50]),
         processors: random.pick(&[1, 1, 2]),
         open_files_max: random.pick(&[1024, 1 << 16, 1 << 16]),
+        interrupted_start_percent: 0,
         brokers,
     }
 }

@@ -57,6 +57,8 @@ pub(crate) struct Cluster {
     pub(crate) timer_slack_ms: u64,
     pub(crate) processors: usize,
     pub(crate) open_files_max: u64,
+    /// How often a broker is due a stop signal soon after its start.
+    pub(crate) interrupted_start_percent: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -311,6 +313,7 @@ impl Plan {
         let mut plan = Self { seed, cluster, topics, ..Self::default() };
         plan.clients = clients::draw(&plan, random);
         plan.steps = steps::draw(&plan, random);
+        plan.cluster.interrupted_start_percent = random.pick(&[0, 40]);
         plan
     }
 
@@ -363,6 +366,7 @@ impl Default for Cluster {
             timer_slack_ms: 50,
             processors: 1,
             open_files_max: 1 << 16,
+            interrupted_start_percent: 0,
         }
     }
 }

@@ -24,6 +24,7 @@ pub(crate) const BRANCHES: &[&str] = &[
     "log directory is stalled",
     "offsets have expired",
     "raised the leader epoch",
+    "received a signal during start-up",
     "remote storage is failing",
     "repaired damaged records",
     "restored a log's files",

@@ -216,6 +216,10 @@ impl World {
             .await;
             let process = programs::server(id);
             self.node(id, |node| node.process = Some(process));
+            let percent = self.plan.cluster.interrupted_start_percent;
+            if percent > 0 && self.plan.cluster.brokers.contains(&id) && self.draw(|it| it.percent(percent)) {
+                spawn_local(self.interrupt_start(id, process));
+            }
             let exit_code = process::ended(process).await;
             if self.node(id, |node| node.process.take().is_some() && node.holds == 0) {
                 tracing::info!("node {id} has exited with {exit_code}");
@@ -225,6 +229,15 @@ impl World {
                 let _exit = self.disturb(&[id]);
                 clock::sleep(3000).await;
             }
+        }
+    }
+
+    /// Stops a broker before it has registered. This is no disturbance, because it must not add to what may be lost.
+    async fn interrupt_start(&'static self, id: NodeId, process: ProcessId) {
+        clock::sleep(self.draw(|random| random.magnitude(1, 2000))).await;
+        self.read_log();
+        if self.node(id, |node| node.process == Some(process) && !node.is_registered) {
+            self.stop(id).await;
         }
     }
 
