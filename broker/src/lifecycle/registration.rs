@@ -118,6 +118,8 @@ pub(super) struct Registrar {
     registered_at: Instant,
     /// Whether partitions may still be leaderless after a log directory has come back online.
     has_leaderless: bool,
+    /// Whether a registration may have reached a controller since the last response to one.
+    is_unanswered: bool,
 }
 
 impl Registrar {
@@ -144,6 +146,7 @@ impl Registrar {
             registered,
             registered_at: Instant::now(),
             has_leaderless: false,
+            is_unanswered: false,
         }
     }
 
@@ -152,7 +155,7 @@ impl Registrar {
         let mut refused = None;
         let mut backoff = Backoff::default();
         while self.state() != State::Left {
-            let reported = self.report().await.inspect(|()| backoff.reset());
+            let reported = self.report(&stop).await.inspect(|()| backoff.reset());
             let pause = match reported {
                 Ok(()) if self.identity.is_copy() => self.config.heartbeat_interval,
                 Ok(()) if self.state() == State::Registering || self.has_leaderless => POLL_INTERVAL,
@@ -195,12 +198,14 @@ impl Registrar {
             return;
         }
         let fenced = state == State::Fenced;
+        // A shutdown counts as clean only with the epoch of the last registration.
+        let awaits_epoch = state == State::Registering && self.is_unanswered;
         tokio::select! {
             () = tokio::time::sleep(if state == State::Leaving { POLL_INTERVAL } else { pause }) => {}
             Ok(()) = self.directories.changed() => {}
             Ok(()) = self.ready.changed(), if fenced => {}
             Ok(()) = self.metadata.changed(), if fenced => {}
-            () = stop.cancelled(), if !matches!(state, State::Leaving | State::Left) => self.step(Event::Stopped),
+            () = stop.cancelled(), if state != State::Leaving && !awaits_epoch => self.step(Event::Stopped),
         }
     }
 
@@ -209,7 +214,7 @@ impl Registrar {
     /// Failed directories are reported first, in a heartbeat, so that their partitions get new leaders quickly. A
     /// heartbeat cannot bring a directory back online, so if one has recovered, this then registers again with the
     /// new directory list.
-    async fn report(&mut self) -> Result<(), RequestError> {
+    async fn report(&mut self, stop: &CancellationToken) -> Result<(), RequestError> {
         if self.identity.is_copy() {
             // This process was started on a copy of a running broker's disk, and must never join the cluster. Keep
             // sending a registration so that the controller reports the conflict, but list no directories, so that it
@@ -234,6 +239,10 @@ impl Registrar {
             self.register(&directories.usable, &directories).await?;
         } else if self.state() == State::Serving {
             self.elect_leaderless(&directories).await?;
+        }
+        // A broker that was stopped while it registered must not ask to be unfenced.
+        if stop.is_cancelled() {
+            self.step(Event::Stopped);
         }
         self.heartbeat(&directories, Heartbeat::Report).await
     }
@@ -349,7 +358,11 @@ impl Registrar {
         if self.state() == State::Left {
             return Ok(());
         }
-        let response = self.call(self.registration(ids), directories).await?;
+        let response = self.call(self.registration(ids), directories).await;
+        self.is_unanswered |=
+            matches!(response, Err(ControllerError::Timeout(_) | ControllerError::Call { .. }));
+        let response = response?;
+        self.is_unanswered = false;
         if let Some(error) = ResponseError::try_from_code(response.error_code) {
             if error == ResponseError::DuplicateBrokerRegistration {
                 self.identity.set_duplicate(true);

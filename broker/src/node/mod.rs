@@ -218,9 +218,12 @@ impl Node {
                 security,
                 ballast,
             };
-            let (listening, running) = RunningBroker::start(parts, admission, &metrics, cancel).await?;
-            addresses.splice(0..0, listening);
-            broker = Some(running);
+            if let Some((listening, running)) =
+                RunningBroker::start(parts, admission, &metrics, cancel).await?
+            {
+                addresses.splice(0..0, listening);
+                broker = Some(running);
+            }
         }
 
         if !cancel.is_cancelled() {
@@ -269,12 +272,13 @@ struct Parts {
 }
 
 impl RunningBroker {
+    /// Returns `None` if it is cancelled before it has contacted a controller.
     async fn start(
         parts: Parts,
         admission: Arc<Admission>,
         metrics: &ServedMetrics,
         cancel: &CancellationToken,
-    ) -> Result<(Vec<(String, SocketAddr)>, Self), StartError> {
+    ) -> Result<Option<(Vec<(String, SocketAddr)>, Self)>, StartError> {
         let Parts { config, node, cluster_id, properties, controllers, security, ballast } = parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
             return Err(ConfigError::new(
@@ -294,6 +298,10 @@ impl RunningBroker {
         let blank_directories = known_directories::blank(&log_dirs(&config));
         let logs = open_logs(&config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
         let known_directories = KnownDirectories::update(directories(&config), &blank_directories);
+        if cancel.is_cancelled() {
+            logs.stop(logs.last_epoch()).await;
+            return Ok(None);
+        }
 
         let (ready, is_ready) = watch::channel(false);
         let lifecycle = LifecycleConfig {
@@ -409,7 +417,7 @@ impl RunningBroker {
             server.service.await_acls().await;
         };
         if cancel.run_until_cancelled(can_serve).await.is_none() {
-            return Ok((Vec::new(), running));
+            return Ok(Some((Vec::new(), running)));
         }
         drop(reloading);
         let broker = &server.service;
@@ -422,7 +430,7 @@ impl RunningBroker {
         let addresses =
             listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
         Listeners::start(server, listeners, running.stop.clone(), running.connections.clone()).await;
-        Ok((addresses, running))
+        Ok(Some((addresses, running)))
     }
 
     /// Hands over leadership, finishes in-flight requests, and closes the logs.

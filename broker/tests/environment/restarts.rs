@@ -52,6 +52,30 @@ async fn sighup_shuts_a_node_down_cleanly() {
     assert!(node.data().join(".kafka_cleanshutdown").exists());
 }
 
+/// The broker epoch in the clean shutdown marker.
+fn marked_epoch(node: &Process) -> Option<i64> {
+    let marker = fs::read(node.data().join(".kafka_cleanshutdown")).unwrap();
+    serde_json::from_slice::<serde_json::Value>(&marker).unwrap()["brokerEpoch"].as_i64()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_during_a_slow_registration_waits_for_its_epoch_and_leaves_the_broker_fenced() {
+    let [controller, mut broker] = started(["controller", "broker"], &[]).await;
+    broker.stop(Signal::TERM).await;
+    let earlier_epoch = marked_epoch(&broker);
+    let hang = Rule::new("hang", Effect::Hang).on([Operation::Fsync, Operation::Fdatasync]);
+    controller.disk.faults().add(hang).unwrap();
+    broker.start();
+    broker.until_response("/health", 503, "waiting for the controller").await;
+    broker.signal(Signal::TERM);
+    broker.until_logged(&["registration or heartbeat failed", "timed out"]).await;
+
+    controller.disk.faults().clear();
+    until("the process exits", async || broker.has_exited()).await;
+    assert!(marked_epoch(&broker) > earlier_epoch);
+    assert!(!broker.log().contains("to=Serving"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn sigterm_during_start_up_keeps_the_last_shutdown_clean_or_unclean() {
     let [mut node, mut other] = started([BOTH, "controller"], &[]).await;
@@ -59,12 +83,7 @@ async fn sigterm_during_start_up_keeps_the_last_shutdown_clean_or_unclean() {
     until("the log exists", async || node.data().join("t-0/partition.metadata").exists()).await;
     node.stop(Signal::TERM).await;
     other.stop(Signal::KILL).await;
-    let marker = node.data().join(".kafka_cleanshutdown");
-    let epoch = || {
-        serde_json::from_slice::<serde_json::Value>(&fs::read(&marker).unwrap()).unwrap()["brokerEpoch"]
-            .as_i64()
-    };
-    let clean_epoch = epoch();
+    let clean_epoch = marked_epoch(&node);
     assert!(clean_epoch >= Some(0));
     let stop_without_quorum = async |node: &mut Process, signal| {
         node.start();
@@ -73,8 +92,10 @@ async fn sigterm_during_start_up_keeps_the_last_shutdown_clean_or_unclean() {
     };
 
     stop_without_quorum(&mut node, Signal::TERM).await;
-    assert_eq!(epoch(), clean_epoch);
+    assert_eq!(marked_epoch(&node), clean_epoch);
 
+    // With a quorum, it must still not register.
+    other.start();
     let hang = Rule::new("hang", Effect::Hang).on([Operation::Open]).at("**/t-0/*.log");
     node.disk.faults().add(hang).unwrap();
     node.start();
@@ -83,11 +104,12 @@ async fn sigterm_during_start_up_keeps_the_last_shutdown_clean_or_unclean() {
     node.until_logged(&["signal during start-up"]).await;
     node.disk.faults().clear();
     until("the process exits", async || node.has_exited()).await;
-    assert_eq!(epoch(), clean_epoch);
+    assert_eq!(marked_epoch(&node), clean_epoch);
 
+    other.stop(Signal::KILL).await;
     stop_without_quorum(&mut node, Signal::KILL).await;
     stop_without_quorum(&mut node, Signal::TERM).await;
-    assert_eq!(epoch(), Some(-1));
+    assert_eq!(marked_epoch(&node), Some(-1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
