@@ -53,6 +53,19 @@ async fn a_dry_run_plans_as_many_moves_as_are_needed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_says_that_it_has_not_seen_every_topic() {
+    let (cluster, shell) = start_with_a_target().await;
+    for topic in (0..51).map(|number| format!("t{number}")) {
+        cluster.create_topic_on(&topic, &[1]).await;
+        cluster.produce_until_accepted(&topic, "0", 100).await;
+    }
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+    shell.fails("plimsoll free --lossless --dry-run", "only a real run goes on").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_trim_gains_nothing_from_segments_that_have_expired() {
     let mut settings = settings();
     settings.retain(|(key, _)| *key != "log.retention.check.interval.ms");

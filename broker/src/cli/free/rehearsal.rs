@@ -1,6 +1,6 @@
 //! Predicts an unattended run, for `--dry-run`. No I/O.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use wire::ids::TopicPartition;
 
@@ -64,6 +64,12 @@ impl<'a> Rehearsal<'a> {
         if let Some(disk) = self.short.iter_mut().find(|disk| disk.place == *place) {
             disk.reduce_need(freed);
         }
+    }
+
+    /// The number of topics from which the steps free a directory.
+    pub(super) fn topic_count(&self, place: &Place) -> usize {
+        let steps = self.steps.iter().filter(|step| step.directories.iter().any(|gain| gain.place == *place));
+        steps.map(|step| &step.suggestion.topic).collect::<HashSet<_>>().len()
     }
 
     /// The most that a directory could take once the run has ended, and it is online.

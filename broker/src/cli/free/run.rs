@@ -111,8 +111,13 @@ impl Run<'_> {
                 ));
             }
             for disk in short {
-                let reason =
-                    if disk.is_refilled { REFILLS } else { "the permitted options would not be enough" };
+                let reason = if disk.is_refilled {
+                    REFILLS
+                } else if rehearsal.topic_count(&disk.place) >= UNATTENDED_TOPICS_MAX {
+                    "its largest topics would not be enough, and only a real run goes on to the smaller ones"
+                } else {
+                    "the permitted options would not be enough"
+                };
                 failures.add(&disk.place, reason);
             }
             let has_failed =

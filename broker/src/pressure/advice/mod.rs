@@ -224,7 +224,8 @@ impl Snapshot {
         here.retain(|replica| {
             self.may_change(&replica.topic)
                 && !replica.is_detached()
-                && (replica.segments.is_empty() || replica.size_bytes() > 0)
+                && (replica.segments.is_empty()
+                    || replica.segments.iter().any(|it| it.size_bytes > 0 && !it.is_expired))
                 && replica.damage.is_empty()
                 && !self.holders.is_moving(&replica.name())
         });

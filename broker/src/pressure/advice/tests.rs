@@ -204,6 +204,12 @@ fn moves_include_the_smallest_that_is_enough_and_need_room_for_the_largest_repli
 
     cluster.0.largest_bytes = [(t(1), 501 * MIB), (t(8), 501 * MIB)].into();
     assert_eq!(moved_mib(&cluster), [80, 70, 60, 50, 30]);
+
+    cluster.0.replicas.truncate(1);
+    cluster.0.replicas[0].other_bytes = 4096;
+    assert_eq!(moved_mib(&cluster), [10]);
+    cluster.0.replicas[0].segments[0].is_expired = true;
+    assert!(moved_mib(&cluster).is_empty());
 }
 
 #[test]
