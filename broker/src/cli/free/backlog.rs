@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use admin::client::Admin;
 use admin::terminal::Progress;
+use anyhow::ensure;
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::disks::{self, Disk, Place};
@@ -39,28 +40,47 @@ pub(super) async fn too_large(
     let started = Instant::now();
     let mut progress = Progress::default();
     loop {
-        let backlogs = measure(admin, places, |_| Some(0)).await?;
-        let (mut found, mut is_any_full) = (Vec::new(), false);
-        for disk in disks::measure_brokers_of(admin, backlogs.keys()).await {
-            let bytes = backlogs.get(&disk.place).copied().unwrap_or(0);
-            let room_bytes = if !disk.is_full() {
-                disk.usable_bytes + disk.deleted_bytes
-            } else if disk.is_catching_up {
-                0
-            } else {
-                BACKLOG_BYTES_MIN
-            };
-            if places.contains(&disk.place) && bytes > room_bytes {
-                is_any_full |= disk.is_full();
-                found.push((disk, bytes));
-            }
-        }
-        if found.is_empty() || is_any_full || started.elapsed() >= timeout {
+        let mut backlogs = measure(admin, places, |_| Some(0)).await?;
+        backlogs.retain(|place, bytes| places.contains(place) && *bytes > 0);
+        let disks = disks::measure_brokers_of(admin, backlogs.keys()).await;
+        if let Some(found) = without_room(backlogs, disks, started.elapsed() >= timeout)? {
             return Ok(found);
         }
         progress.show("Waiting to see whether the replicas have room to catch up");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Returns those of `disks` whose backlog does not fit, or `None` while waiting may change the answer.
+fn without_room(
+    mut backlogs: HashMap<Place, u64>,
+    disks: Vec<Disk>,
+    is_timed_out: bool,
+) -> anyhow::Result<Option<Vec<(Disk, u64)>>> {
+    let mut found = Vec::new();
+    for disk in disks {
+        let bytes = backlogs.remove(&disk.place).unwrap_or(0);
+        let room_bytes = if !disk.is_full() {
+            disk.usable_bytes + disk.deleted_bytes
+        } else if disk.is_catching_up {
+            0
+        } else {
+            BACKLOG_BYTES_MIN
+        };
+        if bytes > room_bytes {
+            found.push((disk, bytes));
+        }
+    }
+    if found.is_empty()
+        && let Some(unmeasured) = backlogs.keys().next()
+    {
+        ensure!(!is_timed_out, "cannot measure whether {unmeasured} has room for its replicas to catch up");
+        return Ok(None);
+    }
+    if found.is_empty() || is_timed_out || found.iter().any(|(disk, _)| disk.is_full()) {
+        return Ok(Some(found));
+    }
+    Ok(None)
 }
 
 /// Returns those of `disks` that would have no room for what their replicas lack after a run, each with that many bytes.
@@ -136,4 +156,23 @@ async fn usage(
     }
     let Ok(peer) = admin.peer(broker).await else { return Vec::new() };
     BrokerClient { admin, peer }.usage(&query).await.ok().flatten().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_fits_only_a_directory_that_was_measured() {
+        let count = |usable_bytes: Option<u64>, is_timed_out| {
+            let disk = usable_bytes.map(|usable_bytes| Disk { usable_bytes, ..Disk::default() });
+            let found = without_room([(Place::default(), 100)].into(), Vec::from_iter(disk), is_timed_out);
+            found.map(|found| found.map(|it| it.len()))
+        };
+        assert_eq!(count(Some(100), false).unwrap(), Some(0));
+        assert_eq!(count(Some(99), false).unwrap(), None);
+        assert_eq!(count(Some(99), true).unwrap(), Some(1));
+        assert_eq!(count(None, false).unwrap(), None);
+        assert!(count(None, true).unwrap_err().to_string().contains("cannot measure"));
+    }
 }
