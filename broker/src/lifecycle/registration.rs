@@ -118,8 +118,8 @@ pub(super) struct Registrar {
     registered_at: Instant,
     /// Whether partitions may still be leaderless after a log directory has come back online.
     has_leaderless: bool,
-    /// Whether a registration may have reached a controller since the last response to one.
-    is_unanswered: bool,
+    /// Whether a registration may have taken effect without the broker learning its epoch.
+    is_outcome_unknown: bool,
 }
 
 impl Registrar {
@@ -146,7 +146,7 @@ impl Registrar {
             registered,
             registered_at: Instant::now(),
             has_leaderless: false,
-            is_unanswered: false,
+            is_outcome_unknown: false,
         }
     }
 
@@ -199,7 +199,7 @@ impl Registrar {
         }
         let fenced = state == State::Fenced;
         // A shutdown counts as clean only with the epoch of the last registration.
-        let awaits_epoch = state == State::Registering && self.is_unanswered;
+        let awaits_epoch = state == State::Registering && self.is_outcome_unknown;
         tokio::select! {
             () = tokio::time::sleep(if state == State::Leaving { POLL_INTERVAL } else { pause }) => {}
             Ok(()) = self.directories.changed() => {}
@@ -359,11 +359,13 @@ impl Registrar {
             return Ok(());
         }
         let response = self.call(self.registration(ids), directories).await;
-        self.is_unanswered |=
+        self.is_outcome_unknown |=
             matches!(response, Err(ControllerError::Timeout(_) | ControllerError::Call { .. }));
         let response = response?;
-        self.is_unanswered = false;
-        if let Some(error) = ResponseError::try_from_code(response.error_code) {
+        let error = ResponseError::try_from_code(response.error_code);
+        // A controller that loses its leadership refuses a registration that its successor may still commit.
+        self.is_outcome_unknown = error.is_some_and(|error| error.is_retriable());
+        if let Some(error) = error {
             if error == ResponseError::DuplicateBrokerRegistration {
                 self.identity.set_duplicate(true);
             }

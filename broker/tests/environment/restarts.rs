@@ -1,12 +1,18 @@
 //! Tests of signal handling, and of restarts with the same or replaced volumes.
 
-use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
+use std::{fs, io};
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::messages::{ApiKey, CreateTopicsRequest, TopicName};
 use quotafs::fault::{Effect, Operation, Rule};
 use rustix::process::Signal;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 
 use super::{BOTH, create_topic, has_problem};
 use crate::monitoring::process::{Process, cluster, started};
@@ -74,6 +80,51 @@ async fn sigterm_during_a_slow_registration_waits_for_its_epoch_and_leaves_the_b
     until("the process exits", async || broker.has_exited()).await;
     assert!(marked_epoch(&broker) > earlier_epoch);
     assert!(!broker.log().contains("to=Serving"));
+}
+
+/// Forwards a connection. While `is_deposed`, it turns the responses to registrations into `NOT_CONTROLLER`.
+async fn relay(mut broker: TcpStream, controller: String, is_deposed: Arc<AtomicBool>) -> io::Result<()> {
+    let mut controller = TcpStream::connect(controller).await?;
+    let read = async |from: &mut TcpStream| {
+        let mut frame = vec![0; from.read_u32().await? as usize];
+        from.read_exact(&mut frame).await?;
+        io::Result::Ok([&(frame.len() as u32).to_be_bytes()[..], &frame].concat())
+    };
+    loop {
+        let request = read(&mut broker).await?;
+        controller.write_all(&request).await?;
+        let mut response = read(&mut controller).await?;
+        // The error code follows the size, the header and the throttle time.
+        if request[4..6] == (ApiKey::BrokerRegistration as i16).to_be_bytes() && is_deposed.load(SeqCst) {
+            response[13..15].copy_from_slice(&ResponseError::NotController.code().to_be_bytes());
+        }
+        broker.write_all(&response).await?;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_waits_for_the_epoch_of_a_registration_that_a_deposed_controller_refused() {
+    let [controller, mut broker] = started(["controller", "broker"], &[]).await;
+    broker.stop(Signal::TERM).await;
+    let earlier_epoch = marked_epoch(&broker);
+    let listener = TcpListener::bind((controller.host.as_str(), 0)).await.unwrap();
+    broker.set(&[("KAFKA_CONTROLLER_QUORUM_VOTERS", &format!("1@{}", listener.local_addr().unwrap()))]);
+    let (address, is_deposed) = (format!("{}:9093", controller.host), Arc::new(AtomicBool::new(true)));
+    let shared = Arc::clone(&is_deposed);
+    let accepting = tokio::spawn(async move {
+        while let Ok((connection, _)) = listener.accept().await {
+            tokio::spawn(relay(connection, address.clone(), Arc::clone(&shared)));
+        }
+    });
+    broker.start();
+    broker.until_logged(&["the controller refused"]).await;
+    broker.signal(Signal::TERM);
+    broker.until_logged(&["signal during start-up"]).await;
+
+    is_deposed.store(false, SeqCst);
+    until("the process exits", async || broker.has_exited()).await;
+    assert!(marked_epoch(&broker) > earlier_epoch);
+    accepting.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]
