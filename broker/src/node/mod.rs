@@ -1,6 +1,7 @@
 //! Starts the components that a node's roles need, and stops them in reverse order.
 
 mod ballast;
+mod broker;
 mod controller;
 mod health;
 mod known_directories;
@@ -15,43 +16,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use storage::{LogConfig, LogManager, MetaProperties, MetaPropertiesError};
-use tokio::sync::watch;
+use storage::{MetaProperties, MetaPropertiesError};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-use wire::ids::BrokerId;
 
-use crate::api::broker::Broker;
-use crate::api::policy::Authorization;
 use crate::config::{
     BrokerConfig, ConfigError, Levels, NodeConfig, Properties, SecurityProtocol, check_enforced, log_dirs,
-    metadata_dir, not_a_directory,
+    metadata_dir,
 };
-use crate::coordinators::{CoordinatorConfig, Coordinators};
 pub use crate::deprecated::node::*;
-use crate::lifecycle::{AdvertisedListener, BrokerStatus, Lifecycle, LifecycleConfig};
+use crate::lifecycle::AdvertisedListener;
 use crate::memory::BUDGET;
 use crate::metrics::AdmissionCollector;
-use crate::network::{
-    Admission, Listener, ListenerError, NodeSecurity, RequestErrors, SecurityCollector, Server, Service as _,
-};
-use crate::pressure::Pressure;
-use crate::quotas::Quotas;
-use crate::replica::{FollowerSessions, ReplicaManager, Sessions};
-use crate::share::Shares;
-use crate::telemetry::Telemetry;
-use crate::tiering::Tiering;
+use crate::network::{Admission, Listener, ListenerError, NodeSecurity, SecurityCollector};
 use ballast::SharedBallast;
+use broker::{Parts, RunningBroker};
 pub use controller::InitialVotersError;
 pub(crate) use controller::quorum_path;
 use controller::{RunningController, Shared};
-use known_directories::KnownDirectories;
-use listeners::Listeners;
 use metrics::ServedMetrics;
-
-/// The timeout of a controlled shutdown. Kubernetes gives a pod 30 seconds to stop. This timeout and the default
-/// `controlled.shutdown.wait.ms` take at most 20 of them, which leaves ten for closing the logs.
-const HANDOVER_MAX: Duration = Duration::from_secs(10);
 
 /// How long a stop waits for the logs to load, which cannot be cancelled. It takes the place of
 /// `controlled.shutdown.wait.ms`.
@@ -115,20 +97,6 @@ pub struct Node {
     controller: Option<RunningController>,
     broker: Option<RunningBroker>,
     metrics: ServedMetrics,
-}
-
-#[derive(Debug)]
-struct RunningBroker {
-    lifecycle: Lifecycle,
-    coordinators: Arc<Coordinators>,
-    shares: Arc<Shares>,
-    replicas: Arc<ReplicaManager>,
-    logs: Arc<LogManager>,
-    hands_over: bool,
-    /// `controlled.shutdown.wait.ms`.
-    stop_wait: Duration,
-    stop: CancellationToken,
-    connections: TaskTracker,
 }
 
 impl Node {
@@ -259,204 +227,6 @@ impl Node {
     }
 }
 
-/// The inputs for starting a broker.
-struct Parts {
-    config: BrokerConfig,
-    node: NodeConfig,
-    cluster_id: String,
-    properties: Properties,
-    /// `host:port` of controllers.
-    controllers: Vec<String>,
-    security: Arc<NodeSecurity>,
-    ballast: SharedBallast,
-}
-
-impl RunningBroker {
-    /// Returns `None` if it is cancelled before it has contacted a controller.
-    async fn start(
-        parts: Parts,
-        admission: Arc<Admission>,
-        metrics: &ServedMetrics,
-        cancel: &CancellationToken,
-    ) -> Result<Option<(Vec<(String, SocketAddr)>, Self)>, StartError> {
-        let Parts { config, node, cluster_id, properties, controllers, security, ballast } = parts;
-        if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
-            return Err(ConfigError::new(
-                "cordoned.log.dirs",
-                unknown,
-                "entries of log.dirs, or *, are expected",
-            )
-            .into());
-        }
-
-        let levels = Levels { file: properties.clone(), ..Levels::default() };
-        let defaults = settings::log_defaults(&config, &levels)?;
-        let tiering = Tiering::open(&config, &properties, &cluster_id)?;
-        let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
-
-        metrics.starting("loading the log directories");
-        let blank_directories = known_directories::blank(&log_dirs(&config));
-        let logs = open_logs(&config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
-        let known_directories = KnownDirectories::update(directories(&config), &blank_directories);
-        if cancel.is_cancelled() {
-            logs.stop(logs.last_epoch()).await;
-            return Ok(None);
-        }
-
-        let (ready, is_ready) = watch::channel(false);
-        let lifecycle = LifecycleConfig {
-            node_id: BrokerId(config.node_id),
-            cluster_id: cluster_id.clone(),
-            rack: config.broker_rack.clone(),
-            listeners: listeners.iter().map(|listener| advertised(&node, listener)).collect(),
-            controllers,
-            heartbeat_interval: settings::duration(config.broker_heartbeat_interval_ms.into()),
-            previous_epoch: logs.last_epoch(),
-        };
-        let lifecycle = Lifecycle::start_with(
-            lifecycle,
-            Arc::clone(&logs),
-            is_ready,
-            security.to_controllers(),
-            security.to_brokers().in_cluster(&cluster_id),
-        );
-        let metadata = lifecycle.metadata();
-        security.broker_credentials.follow(move || Arc::clone(&metadata.borrow().image));
-
-        let replicas = ReplicaManager::start_with(
-            settings::replica(&config, &node, defaults),
-            Arc::clone(&logs),
-            &lifecycle,
-            ready,
-            tiering.as_ref().map(|tiering| tiering.storage()),
-            known_directories.removed(),
-            config.unclean_leader_election_enable,
-        );
-        replicas.set_fetcher_count(settings::replica_fetchers(&config));
-
-        let coordinators = Coordinators::start(CoordinatorConfig::new(&config, &node), &replicas, &lifecycle);
-        let shares = Shares::new(
-            config.clone(),
-            lifecycle.metadata(),
-            Arc::clone(&replicas),
-            Arc::clone(&coordinators),
-        );
-        let listener = node.inter_broker_listener.clone();
-        let pressure =
-            Pressure::new(listener, &lifecycle, Arc::clone(&logs), Arc::clone(&replicas), tiering.clone());
-
-        let running = Self {
-            coordinators: Arc::clone(&coordinators),
-            shares: Arc::clone(&shares),
-            replicas: Arc::clone(&replicas),
-            logs: Arc::clone(&logs),
-            hands_over: config.controlled_shutdown_enable,
-            stop_wait: settings::duration(config.controlled_shutdown_wait_ms),
-            lifecycle,
-            stop: CancellationToken::new(),
-            connections: TaskTracker::new(),
-        };
-        metrics.add_problems(health::problems(&running));
-        metrics.add_problems(known_directories.problems());
-        running.connections.spawn(known_directories.retry(running.stop.clone()));
-
-        let sessions = usize::try_from(config.max_incremental_fetch_session_cache_slots).unwrap_or_default();
-        let metadata = running.lifecycle.metadata();
-        let broker = Arc::new(Broker {
-            node_id: BrokerId(config.node_id),
-            cluster_id,
-            metadata: running.lifecycle.metadata(),
-            // A controller serves a connection's requests in order, and those of clients must not delay heartbeats.
-            controllers: Arc::new(running.lifecycle.controllers().apart()),
-            identity: running.lifecycle.identity(),
-            problems: Box::new(metrics.problems()),
-            admission: Arc::clone(&admission),
-            fetch_sessions: Sessions::new(sessions),
-            authorization: Authorization::of_broker(&config, running.lifecycle.metadata()),
-            request_errors: RequestErrors::new(Broker::APIS, move || Arc::clone(&metadata.borrow().image)),
-            quotas: Quotas::new(&config),
-            telemetry: Telemetry::start(&config),
-            config,
-            node,
-            properties,
-            security,
-            logs,
-            replicas,
-            coordinators,
-            shares,
-            pressure: Arc::clone(&pressure),
-            tiering: tiering.clone(),
-            follower_sessions: FollowerSessions::default(),
-        });
-
-        let follow = settings_watch::follow(Arc::clone(&broker));
-        running.connections.spawn(running.stop.clone().run_until_cancelled_owned(follow));
-        let leader = Arc::clone(&broker);
-        let evict = async move { leader.follower_sessions.evict_idle().await };
-        running.connections.spawn(running.stop.clone().run_until_cancelled_owned(evict));
-        running.connections.spawn(running.stop.clone().run_until_cancelled_owned(pressure.run()));
-        if let Some(tiering) = tiering {
-            let run = tiering.run(Arc::clone(&running.replicas), running.lifecycle.metadata());
-            running.connections.spawn(running.stop.clone().run_until_cancelled_owned(run));
-        }
-
-        let server =
-            Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
-        metrics.starting("waiting for the controller to unfence the broker");
-        // Wait until the broker is unfenced before accepting clients. A client that connected earlier would get
-        // metadata without partition leaders.
-        let mut broker_status = running.lifecycle.broker_status();
-        // The wait may end only once an operator has replaced a key or trust store.
-        let configured = server.service.levels(&metadata::MetadataImage::default());
-        let reloading = running.stop.child_token();
-        let reload = Arc::clone(&server.service.security).follow(move || configured.clone());
-        running.connections.spawn(reloading.clone().run_until_cancelled_owned(reload));
-        let reloading = reloading.drop_guard();
-        let can_serve = async {
-            let _ = broker_status.wait_for(BrokerStatus::can_serve).await;
-            server.service.await_acls().await;
-        };
-        if cancel.run_until_cancelled(can_serve).await.is_none() {
-            return Ok(Some((Vec::new(), running)));
-        }
-        drop(reloading);
-        let broker = &server.service;
-        if let Err(error) = broker.security.apply_before_serving(&broker.levels(&broker.image())).await {
-            running.stop().await;
-            return Err(error.into());
-        }
-
-        metrics.follow_broker(&server.service);
-        let addresses =
-            listeners.iter().map(|listener| (listener.name().to_owned(), listener.address())).collect();
-        Listeners::start(server, listeners, running.stop.clone(), running.connections.clone()).await;
-        Ok(Some((addresses, running)))
-    }
-
-    /// Hands over leadership, finishes in-flight requests, and closes the logs.
-    async fn stop(self) {
-        let max_wait = if self.hands_over { HANDOVER_MAX } else { Duration::ZERO };
-        let broker_status = self.lifecycle.broker_status();
-        self.lifecycle.stop(max_wait).await;
-        // A broker that has not registered has had no role, so its last shutdown still counts.
-        let epoch = broker_status.borrow().epoch.or(self.logs.last_epoch());
-        self.stop.cancel();
-        self.shares.stop().await;
-        // Stop the coordinators before waiting for the connections. That answers pending group requests with
-        // NOT_COORDINATOR, so that their connections can close.
-        self.coordinators.stop().await;
-        self.connections.close();
-        self.connections.wait().await;
-        self.replicas.stop().await;
-        // If log files were deleted while the broker was running, they survive only through its open descriptors.
-        // Restore them before the process exits.
-        if self.logs.directories().iter().any(|directory| directory.has_lost_files()) {
-            self.logs.restore().await;
-        }
-        self.logs.stop(epoch).await;
-    }
-}
-
 /// The `host:port` addresses at which a broker looks for controllers.
 ///
 /// `own_listeners` holds the bound addresses of this node's own controller. They cannot be taken from the config,
@@ -490,28 +260,6 @@ fn controller_addresses(
         });
     }
     addresses
-}
-
-/// Opens the log directories, and applies the static settings to them.
-async fn open_logs(
-    config: &BrokerConfig,
-    levels: &Levels,
-    cluster_id: &str,
-    defaults: LogConfig,
-    ballast: &SharedBallast,
-) -> Result<Arc<LogManager>, StartError> {
-    let storage = settings::storage(config, cluster_id, defaults);
-    let with_logs = settings::ballast_failure_with_logs(&levels.file, &storage);
-    ballast.begin_opening();
-    let logs = LogManager::start_limited(storage, with_logs, BUDGET.open_logs_max()).await?;
-    ballast.opened(&logs);
-
-    logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
-    logs.set_io_threads(settings::io_threads(config, levels));
-    logs.set_compaction_memory(settings::compaction_memory_bytes(levels));
-    storage::log::limit_tail_caches(BUDGET.cache_bytes());
-    logs.scale_ballast(settings::ballast_bytes_per_log(&levels.file));
-    Ok(logs)
 }
 
 /// Every directory that a node needs: for logs, and for a controller's metadata.
