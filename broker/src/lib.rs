@@ -7,6 +7,7 @@ extern crate admin;
 pub mod api;
 pub mod cli;
 pub mod config;
+mod controller_files;
 pub mod coordinators;
 mod credentials;
 mod deprecated;

@@ -24,6 +24,7 @@ const LAYERS: &[&str] = &[
     "credentials",
     "config",
     "log_levels",
+    "controller_files",
     "program_files",
     "memory",
     "join",

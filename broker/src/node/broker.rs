@@ -18,6 +18,7 @@ use super::{
 use crate::api::broker::Broker;
 use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, log_dirs, not_a_directory};
+use crate::controller_files::ControllerFiles;
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{BrokerStatus, Lifecycle, LifecycleConfig};
 use crate::memory::BUDGET;
@@ -41,6 +42,7 @@ pub(super) struct Parts {
     pub(super) properties: Properties,
     /// `host:port` of controllers.
     pub(super) controllers: Vec<String>,
+    pub(super) controller_files: Option<Arc<ControllerFiles>>,
     pub(super) security: Arc<NodeSecurity>,
     pub(super) ballast: SharedBallast,
 }
@@ -67,7 +69,8 @@ impl RunningBroker {
         metrics: &ServedMetrics,
         cancel: &CancellationToken,
     ) -> Result<Option<(Vec<(String, SocketAddr)>, Self)>, StartError> {
-        let Parts { config, node, cluster_id, properties, controllers, security, ballast } = parts;
+        let Parts { config, node, cluster_id, properties, controllers, controller_files, security, ballast } =
+            parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
             return Err(ConfigError::new(
                 "cordoned.log.dirs",
@@ -172,6 +175,7 @@ impl RunningBroker {
             replicas,
             coordinators,
             shares,
+            controller_files,
             pressure: Arc::clone(&pressure),
             tiering: tiering.clone(),
             follower_sessions: FollowerSessions::default(),
@@ -238,6 +242,7 @@ impl RunningBroker {
         self.replicas.stop().await;
         // If log files were deleted while the broker was running, they survive only through its open descriptors.
         // Restore them before the process exits.
+        self.logs.check_files().await;
         if self.logs.directories().iter().any(|directory| directory.has_lost_files()) {
             self.logs.restore().await;
         }

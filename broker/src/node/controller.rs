@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use metadata::quorum::migration::lock_out_kafka;
 use metadata::quorum::{
@@ -158,7 +157,9 @@ impl RunningController {
             own,
             properties: properties.clone(),
         };
+        let is_log_directory = node.is_broker && log_dirs(config).contains(&directory);
         let services = NodeServices {
+            identity: if is_log_directory { None } else { found },
             security: Some(Arc::clone(security)),
             log_directories: Some(Arc::new(ballast.clone())),
             addresses: address_book(node),
@@ -176,11 +177,6 @@ impl RunningController {
         let stop = CancellationToken::new();
         let connections = TaskTracker::new();
 
-        // Start a task that restores the metadata directory's `meta.properties` if it is deleted. The task is not
-        // needed if the directory is also a log directory, because the broker restores the file there.
-        if let Some(found) = found.filter(|_| !(node.is_broker && log_dirs(config).contains(&directory))) {
-            connections.spawn(stop.clone().run_until_cancelled_owned(keep_identity(directory, found)));
-        }
         // On a controller-only node, start a task that reloads the listeners' security settings. On a combined node,
         // the broker does this for all listeners.
         if !node.is_broker {
@@ -252,22 +248,6 @@ fn rebuild_identity(config: &BrokerConfig, cluster_id: &str) -> Option<MetaPrope
         }
     }
     Some(identity)
-}
-
-/// Rewrites `meta.properties` if it is deleted, because the next start needs it.
-async fn keep_identity(directory: PathBuf, identity: MetaProperties) {
-    const INTERVAL: Duration = Duration::from_secs(1);
-    loop {
-        tokio::time::sleep(INTERVAL).await;
-        let directory = directory.clone();
-        let identity = identity.clone();
-        let keep = move || {
-            matches!(MetaProperties::read(&directory), Ok(None)) && identity.write(&directory).is_ok()
-        };
-        if tokio::task::spawn_blocking(keep).await.is_ok_and(|written| written) {
-            tracing::warn!("rewrote the deleted meta.properties of the metadata directory");
-        }
-    }
 }
 
 /// Looks for signs that this node has been in a quorum before. If so, it must not bootstrap a new quorum unless

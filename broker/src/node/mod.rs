@@ -183,6 +183,7 @@ impl Node {
                 cluster_id: cluster_id.clone(),
                 properties,
                 controllers,
+                controller_files: controller.as_ref().map(|running| Arc::clone(&running.controller.files)),
                 security,
                 ballast,
             };

@@ -1,5 +1,6 @@
 //! Tests real `plimsoll` processes under address changes, cloned disks, signals and shared resource limits.
 
+mod displaced_files;
 mod dynamic_quorum;
 mod limits;
 mod open_files;

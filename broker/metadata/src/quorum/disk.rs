@@ -2,12 +2,15 @@
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use rustix::fs::{AtFlags, CWD};
+use rustix::io::Errno;
 
 use super::format::pair::Kind;
 
@@ -100,12 +103,12 @@ impl Folder {
         Ok(Self::new(path))
     }
 
-    /// Recreates any open quorum file that was deleted or replaced on disk, by copying from its file descriptor, and
+    /// Recreates any open quorum file that was deleted, moved or replaced on disk, from its file descriptor, and
     /// returns the restored paths. Writes to an unlinked file still succeed, so without this a restart would lose
     /// votes and log entries that other voters rely on.
     ///
     /// # Errors
-    /// When a file cannot be written.
+    /// When a file cannot be written, or its filesystem is unmounted.
     pub fn restore(&self) -> io::Result<Vec<PathBuf>> {
         let files: Vec<_> = {
             let mut files = self.files.lock();
@@ -202,7 +205,7 @@ impl NamedFile {
         }
     }
 
-    /// Copies the open file back to its path if it was unlinked or replaced. Returns whether it did.
+    /// Puts the open file back at its path if it was unlinked, moved or replaced. Returns whether it did.
     fn restore(&self) -> io::Result<bool> {
         if !self.is_displaced(&self.file())? {
             return Ok(false);
@@ -210,21 +213,43 @@ impl NamedFile {
         // Hold the write lock so that the file cannot change while it is copied.
         let mut file = self.file.write();
         let directory = self.path.parent().unwrap_or(Path::new("."));
-        std::fs::create_dir_all(directory)?;
-        if std::fs::metadata(directory)?.dev() != file.metadata()?.dev() {
-            return Err(io::Error::other(format!(
-                "{} is on another filesystem than before",
-                directory.display()
-            )));
-        }
+        recreate_directory(directory, &file.metadata()?)?;
+
         let temporary = self.path.with_extension("mended");
-        let copy = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&temporary)?;
-        copy_all(&file, &copy).inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
-        std::fs::rename(&temporary, &self.path)?;
+        // An interrupted attempt may have left a link to the file itself, which must not be overwritten.
+        if temporary.try_exists()? {
+            std::fs::remove_file(&temporary)?;
+        }
+        // A copy would leave a moved file stale, and moving that back would undo votes and committed entries.
+        let descriptor = format!("/proc/self/fd/{}", file.as_raw_fd());
+        let linked = rustix::fs::linkat(CWD, descriptor, CWD, &temporary, AtFlags::SYMLINK_FOLLOW);
+        if linked.is_ok() {
+            std::fs::rename(&temporary, &self.path)?;
+        } else if linked == Err(Errno::XDEV) && file.metadata()?.nlink() > 0 {
+            return Err(io::Error::other(format!("{} is on another mount than before", directory.display())));
+        } else {
+            let copy = File::create_new(&temporary)?;
+            copy_all(&file, &copy).inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
+            std::fs::rename(&temporary, &self.path)?;
+            *file = copy;
+        }
         File::open(directory)?.sync_all()?;
-        *file = copy;
         Ok(true)
     }
+}
+
+/// Creates what is missing of the directory that held `file`, unless that would be on another filesystem.
+fn recreate_directory(directory: &Path, file: &Metadata) -> io::Result<()> {
+    let directory = std::path::absolute(directory)?;
+    let missing: Vec<_> = directory.ancestors().take_while(|path| !path.exists()).collect();
+    let nearest = directory.ancestors().nth(missing.len()).unwrap_or(Path::new("/"));
+    if std::fs::metadata(nearest)?.dev() != file.dev() {
+        return Err(io::Error::other(format!(
+            "{} is on another filesystem than before",
+            directory.display()
+        )));
+    }
+    missing.into_iter().rev().try_for_each(|path| Folder::create(path.to_owned()).map(drop))
 }
 
 fn copy_all(from: &File, to: &File) -> io::Result<()> {
@@ -260,6 +285,9 @@ impl DiskFile for Arc<NamedFile> {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
     use super::*;
 
     #[test]
@@ -283,5 +311,43 @@ mod tests {
         vote.sync().unwrap();
         assert_eq!(std::fs::read(path.join("vote")).unwrap(), b"Mine");
         assert_eq!(std::fs::read(path.join("log")).unwrap(), b"entries");
+    }
+
+    #[test]
+    fn no_order_of_moves_and_deletions_leaves_a_stale_file() {
+        for seed in 0..50 {
+            let mut random = StdRng::seed_from_u64(seed);
+            let root = tempfile::tempdir().unwrap();
+            let [data, quorum, path] =
+                ["data", "data/quorum", "data/quorum/log"].map(|it| root.path().join(it));
+            let directory = Folder::create(quorum.clone()).unwrap();
+            let log = directory.open("log").unwrap();
+            let remove =
+                |it: &Path| std::fs::remove_file(it).or_else(|_| std::fs::remove_dir_all(it)).unwrap();
+            for round in 0..6 {
+                let target = [&data, &quorum, &path][random.random_range(0..3)];
+                let (aside, is_moved) = (root.path().join("aside"), random.random_bool(0.7));
+                if random.random_bool(0.3) {
+                    // What a crash during a restore leaves. It may be there already.
+                    let _ = std::fs::hard_link(&path, path.with_extension("mended"));
+                }
+                if is_moved {
+                    std::fs::rename(target, &aside).unwrap()
+                } else {
+                    remove(target)
+                }
+
+                directory.restore().unwrap();
+                log.write_at(&[round], round.into()).unwrap();
+
+                if is_moved && random.random_bool(0.5) {
+                    remove(target);
+                    std::fs::rename(&aside, target).unwrap();
+                } else if is_moved {
+                    remove(&aside);
+                }
+                assert_eq!(std::fs::read(&path).unwrap(), Vec::from_iter(0..=round), "seed {seed}");
+            }
+        }
     }
 }

@@ -9,6 +9,7 @@ use wire::ids::BrokerId;
 
 use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, NodeConfig, Properties};
+use crate::controller_files::ControllerFiles;
 use crate::coordinators::Coordinators;
 use crate::lifecycle::identity::Identity;
 use crate::lifecycle::{Controllers, Metadata};
@@ -69,6 +70,8 @@ pub struct Broker {
     pub fetch_sessions: Sessions,
     /// The followers' fetch sessions.
     pub follower_sessions: FollowerSessions,
+    /// The files of this node's controller, if it has one.
+    pub(crate) controller_files: Option<Arc<ControllerFiles>>,
 }
 
 /// The properties are left out, because they hold passwords.

@@ -25,10 +25,15 @@ pub(crate) fn free_bytes(path: &Path) -> u64 {
     rustix::fs::statvfs(path).map_or(0, |stat| stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// Like [`free_bytes`], for a directory that may be missing.
+pub(super) fn free_bytes_around(directory: &Path) -> u64 {
+    directory.ancestors().find(|path| path.exists()).map_or(0, free_bytes)
+}
+
 /// The size to preallocate for the quorum's files in `directory`. Undersized files keep their size while free
 /// space is low.
 pub(super) fn file_bytes(directory: &Path) -> u64 {
-    let free_bytes = directory.ancestors().find(|path| path.exists()).map_or(0, free_bytes);
+    let free_bytes = free_bytes_around(directory);
     match capacity_bytes(directory) {
         small @ 1..FILE_BYTES if free_bytes < AMPLE_BYTES => small,
         0 if free_bytes < 4 * FILE_BYTES + BESIDE_FILES_BYTES => (free_bytes / 8).max(FILE_BYTES_MIN),

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rustix::fs::{FsWord, IFlags, ioctl_getflags, ioctl_setflags};
 
-use super::capacity::{AMPLE_BYTES, free_bytes};
+use super::capacity::{AMPLE_BYTES, free_bytes, free_bytes_around};
 
 /// The name of a file in the quorum's directory that reserves disk space for overwrites.
 pub(crate) const RESERVE_FILE: &str = "reserve";
@@ -83,7 +83,7 @@ impl ReclaimingDisk {
     fn spare_bytes(&self) -> u64 {
         let needed_bytes =
             self.log_directories.as_ref().map_or(0, |logs| logs.needed_bytes_at(&self.directory));
-        free_bytes(&self.directory).saturating_sub(needed_bytes.max(MARGIN_BYTES))
+        free_bytes_around(&self.directory).saturating_sub(needed_bytes.max(MARGIN_BYTES))
     }
 
     /// Frees some space after a write to `file` has failed. False if there is none left to free.

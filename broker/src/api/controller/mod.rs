@@ -55,6 +55,7 @@ use wire::messages::{AddRaftVoterRequest, ApiVersionsRequest, UnregisterControll
 
 use crate::api::policy::Authorization;
 use crate::config::{BrokerConfig, Levels, Properties, metadata_dir};
+use crate::controller_files::{ControllerFiles, IfMoved};
 use crate::credentials::bootstrap;
 use crate::lifecycle::heartbeat::BrokerHeartbeat;
 use crate::network::{Connector, NodeSecurity, RequestContext, RequestErrors, Service as _, apis};
@@ -77,6 +78,9 @@ pub(crate) use voters::VOTER_CHANGE_MAX;
 
 /// The number of leader heartbeats per election timeout.
 const HEARTBEATS: u32 = 10;
+
+/// How long a stop waits for deleted files to be restored, because their disk may be stalled.
+const RESTORE_MAX: Duration = Duration::from_secs(5);
 
 apis! { ControllerNode, permits:
     ApiVersionsRequest 0..=5 => api_versions,
@@ -142,6 +146,7 @@ pub struct ControllerNode {
     /// The node's TLS and SASL state. `None` for a standalone controller.
     security: Option<Arc<NodeSecurity>>,
     member: Arc<Member>,
+    pub(crate) files: Arc<ControllerFiles>,
     controller: Controller,
     images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
     authorization: Authorization,
@@ -171,6 +176,8 @@ pub struct ControllerSettings {
 /// The components that a node provides to its controller. A standalone controller uses the default.
 #[derive(Default)]
 pub(crate) struct NodeServices {
+    /// The `meta.properties` to restore if it is deleted.
+    pub(crate) identity: Option<storage::MetaProperties>,
     pub(crate) security: Option<Arc<NodeSecurity>>,
     pub(crate) log_directories: Option<Arc<dyn LogDirectories>>,
     pub(crate) addresses: AddressBook,
@@ -206,7 +213,7 @@ impl ControllerNode {
         mut options: StartOptions,
         services: NodeServices,
     ) -> Result<Arc<Self>, StartError> {
-        let NodeServices { security, log_directories, addresses, static_voter } = services;
+        let NodeServices { security, log_directories, addresses, static_voter, identity } = services;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
 
         let checkpoint = Checkpoint::beside(&settings.folder);
@@ -266,10 +273,10 @@ impl ControllerNode {
         let cluster_id = settings.cluster_id;
         let observers = Mutex::default();
         let stop = CancellationToken::new();
-        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(folder, disk.clone())));
-        tokio::spawn(
-            stop.clone().run_until_cancelled_owned(checkpoint::maintain(Arc::clone(&member), checkpoint)),
-        );
+        let files = ControllerFiles::new(settings.folder.clone(), folder, identity);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(guard(Arc::clone(&files), disk.clone())));
+        let maintain = checkpoint::maintain(Arc::clone(&member), checkpoint, settings.folder.clone());
+        tokio::spawn(stop.clone().run_until_cancelled_owned(maintain));
         let grow = capacity::grow(Arc::clone(&member), settings.folder.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(grow));
         if is_forced {
@@ -280,6 +287,7 @@ impl ControllerNode {
         let committed = member.log().committed();
         let node = Arc::new(Self {
             request_errors: RequestErrors::new(Self::APIS, move || Arc::clone(&committed.borrow().image)),
+            files,
             contacts,
             voters_room: room::VotersRoom::default(),
             authorization: policy::authorization(config, &member, incarnation),
@@ -348,6 +356,11 @@ impl ControllerNode {
     pub async fn stop(&self) {
         self.stop.cancel();
         self.controller.stop().await;
+        // The periodic check may not have seen a deletion yet, and the files' content ends with the process.
+        let restoring = async { tokio::time::timeout(RESTORE_MAX, self.files.restore(IfMoved::Link)).await? };
+        if let Err(error) = restoring.await {
+            tracing::error!(%error, "the next start may not find the quorum's files");
+        }
         self.member.stop().await;
     }
 }
@@ -359,24 +372,18 @@ impl std::fmt::Debug for ControllerNode {
 }
 
 /// Restores the quorum's files if they are deleted, and refills the reserve file after its space was released.
-async fn guard(folder: Folder, disk: ReclaimingDisk) {
+async fn guard(files: Arc<ControllerFiles>, disk: ReclaimingDisk) {
     const INTERVAL: Duration = Duration::from_secs(1);
     let mut is_logged = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let folder = folder.clone();
+        let files = Arc::clone(&files);
         let disk = disk.clone();
-        let restore = move || folder.restore().inspect(|_| disk.fill_reserve());
+        let restore = move || files.restore_blocking(IfMoved::Wait).inspect(|_| disk.fill_reserve());
         // Stop on a join error: `restore` does not panic, so the runtime must be shutting down.
         let Ok(restored) = tokio::task::spawn_blocking(restore).await else { return };
-        match &restored {
-            Ok(restored) if !restored.is_empty() => {
-                tracing::warn!(?restored, "rewrote quorum files that were deleted");
-            }
-            Err(error) if !is_logged => {
-                tracing::error!(%error, "quorum files were deleted and cannot be rewritten yet: do not stop this controller");
-            }
-            _ => {}
+        if !is_logged && let Err(error) = &restored {
+            tracing::error!(%error, "quorum files are missing and cannot be restored yet: do not stop this controller");
         }
         is_logged = restored.is_err();
     }

@@ -1,15 +1,11 @@
 //! Detects when a log directory, its lock file, its `meta.properties` or its ballast file is deleted or replaced
 //! while the broker runs, and restores them.
 
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, OFlags};
-
 use super::lock::DirectoryLock;
-use super::{LogDirectory, MetaProperties, State};
+use super::{DirectoryHandle, Displacement, LogDirectory, MetaProperties, State};
 use crate::FileError;
-use crate::log::Identity;
 use crate::log::io;
 
 /// Why a directory's files cannot be restored.
@@ -32,22 +28,15 @@ pub enum RestoreError {
 /// The state needed to detect that a log directory was replaced, and to recreate its `meta.properties`.
 #[derive(Debug, Default)]
 pub(super) struct MetadataFiles {
-    /// A descriptor for the log directory itself, kept open so that its inode number cannot be reused.
-    dir: Option<OwnedFd>,
+    dir: Option<DirectoryHandle>,
     identity: Option<MetaProperties>,
 }
 
 impl MetadataFiles {
     pub(super) fn of(directory: &Path) -> Self {
         let identity = MetaProperties::read(directory).ok().flatten();
-        Self { dir: open_dir(directory).ok(), identity }
+        Self { dir: DirectoryHandle::open(directory).ok(), identity }
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "it creates nothing")]
-fn open_dir(path: &Path) -> Result<OwnedFd, FileError> {
-    let opened = rustix::fs::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
-    opened.map_err(|errno| FileError::of("open", path)(errno.into()))
 }
 
 impl LogDirectory {
@@ -56,33 +45,22 @@ impl LogDirectory {
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
         let metadata_files = self.metadata_files.lock();
         let Some(dir) = &metadata_files.dir else { return Ok(None) };
-        let dir = Identity::of(dir, &self.path)?;
-        Ok(match Identity::named(&self.path)? {
-            Some(named) if named == dir => None,
-            Some(named) if named.device == dir.device => Some("another directory has its name".to_owned()),
-            Some(_) => Some("its filesystem is not mounted there any more".to_owned()),
-            None => Some("its directory was deleted or moved".to_owned()),
-        })
+        Ok(dir.displacement()?.map(|displacement| displacement.to_string()))
     }
 
     /// Recreates the directory at its path.
     pub(crate) fn restore_dir(&self) -> Result<(), RestoreError> {
         let mut metadata_files = self.metadata_files.lock();
         let old = metadata_files.dir.as_ref().ok_or(RestoreError::Offline)?;
-        let device = Identity::of(old, &self.path)?.device;
-        let above = self.path.ancestors().chain([Path::new(".")]);
-        let nearest = above.into_iter().find_map(|path| Identity::named(path).transpose());
-        // Refuse to recreate the directory if its path is now on a different device. Its filesystem was probably
-        // unmounted, and the logs would be written to the wrong disk.
-        if nearest.transpose()?.is_none_or(|nearest| nearest.device != device) {
-            return Err(RestoreError::OtherFilesystem(self.path.clone()));
+        match old.displacement()? {
+            None => return Ok(()),
+            Some(Displacement::Unmounted) => return Err(RestoreError::OtherFilesystem(self.path.clone())),
+            Some(_) => io::create_with_parents(&self.path)?,
         }
-        io::create_with_parents(&self.path)?;
-        let dir = open_dir(&self.path)?;
-        let is_another = Identity::of(&dir, &self.path)? != Identity::of(old, &self.path)?;
+        let dir = DirectoryHandle::open(&self.path)?;
         // If another directory has taken this one's place, its `meta.properties` may hold different ids, which would
         // make the next start-up fail. Rename that file so that the correct one can be written.
-        if is_another && MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
+        if MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
             MetaProperties::put_aside(&self.path)?;
         }
         metadata_files.dir = Some(dir);

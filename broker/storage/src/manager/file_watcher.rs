@@ -84,6 +84,7 @@ impl FileWatcher {
 
     /// Checks once whether any file in the log directory was deleted or replaced externally.
     pub(super) fn run_once(&self) {
+        let _restoring = self.directory.restoring.lock();
         if self.directory.state() != State::Offline {
             self.check(&ChangedPaths { all: true, ..ChangedPaths::default() }, &mut WatchState::default());
         }

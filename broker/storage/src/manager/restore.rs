@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use wire::ids::TopicPartition;
 
+use super::file_watcher::FileWatcher;
 use super::{LogManager, parallel};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State};
@@ -23,7 +25,31 @@ pub struct RestoredDirectory {
     pub logs: Vec<(TopicPartition, Result<Restored, OpenError>)>,
 }
 
+/// How long [`LogManager::check_files`] waits for a directory, whose disk may hang.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
 impl LogManager {
+    /// Looks for deleted files now, so that the directories' statuses do not depend on when the periodic check ran.
+    pub async fn check_files(&self) {
+        let checks =
+            self.directories.iter().zip(&self.maintenance_workers).map(|(directory, maintenance)| {
+                let watcher = FileWatcher {
+                    directory: Arc::clone(directory),
+                    logs: Arc::clone(&self.logs),
+                    mailbox: Arc::clone(&maintenance.mailbox),
+                };
+                parallel::start("check-files", move || watcher.run_once())
+            });
+        let checks: Vec<_> = checks.collect();
+        let deadline = tokio::time::Instant::now() + CHECK_TIMEOUT;
+        for (directory, check) in self.directories.iter().zip(checks) {
+            let checked = async { directory.unless_stalled(check.ok()?).await.ok()?.ok() };
+            if tokio::time::timeout_at(deadline, checked).await != Ok(Some(())) {
+                tracing::warn!(path = %directory.path.display(), "cannot check a log directory for deleted files");
+            }
+        }
+    }
+
     /// Restores externally deleted files in all log directories concurrently. A log that gets all its records back
     /// accepts appends again immediately. Use [`PartitionLog::has_holes`] to find the logs that still lack records.
     pub async fn restore(&self) -> Vec<RestoredDirectory> {

@@ -6,6 +6,7 @@ use super::{
     Restoration, RestoreLogDirsRequest, RestoreLogDirsResponse, RestoredDirectory, RestoredLog, to_json,
 };
 use crate::api::broker::Broker;
+use crate::controller_files::IfMoved;
 use crate::network::RequestContext;
 use crate::program_files;
 
@@ -14,7 +15,7 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     _request: RestoreLogDirsRequest,
 ) -> RestoreLogDirsResponse {
-    let files = tokio::task::spawn_blocking(program_files::restore).await.unwrap_or_default();
+    let mut files = tokio::task::spawn_blocking(program_files::restore).await.unwrap_or_default();
     let directories = broker.logs.restore().await.into_iter().map(|directory| RestoredDirectory {
         path: directory.path,
         error: directory.error.map(|error| error.to_string()),
@@ -24,6 +25,12 @@ pub(in crate::api::broker) async fn handle(
             .map(|(partition, log)| restored(partition.to_string(), log))
             .collect(),
     });
+    if let Some(quorum) = &broker.controller_files {
+        match quorum.restore(IfMoved::Link).await {
+            Ok(false) => {}
+            restored => files.push((quorum.path.clone(), restored.map(drop))),
+        }
+    }
     RestoreLogDirsResponse(to_json(&Restoration {
         broker: broker.node_id.0,
         directories: directories.collect(),

@@ -1,0 +1,79 @@
+//! Restores the quorum's files and their `meta.properties` if they are deleted or moved under a running controller.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use metadata::quorum::Folder;
+use metadata::quorum::migration::lock_out_kafka;
+use parking_lot::Mutex;
+use storage::{DirectoryHandle, Displacement, MetaProperties};
+
+/// What to do about a metadata directory that was moved away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfMoved {
+    /// Leave its name free, or `mv` would put it back inside the new directory.
+    Wait,
+    /// Link its files into a new directory.
+    Link,
+}
+
+#[derive(Debug)]
+pub(crate) struct ControllerFiles {
+    /// The quorum's directory, inside the metadata directory.
+    pub(crate) path: PathBuf,
+    folder: Folder,
+    metadata_dir: Mutex<Option<DirectoryHandle>>,
+    /// `None` in a log directory, where the broker restores `meta.properties`.
+    identity: Option<MetaProperties>,
+}
+
+impl ControllerFiles {
+    pub(crate) fn new(path: PathBuf, folder: Folder, identity: Option<MetaProperties>) -> Arc<Self> {
+        let metadata_dir = Mutex::new(DirectoryHandle::open(parent(&path)).ok());
+        Arc::new(Self { path, folder, metadata_dir, identity })
+    }
+
+    /// Returns whether a file was missing.
+    pub(crate) async fn restore(self: &Arc<Self>, if_moved: IfMoved) -> io::Result<bool> {
+        let files = Arc::clone(self);
+        tokio::task::spawn_blocking(move || files.restore_blocking(if_moved)).await?
+    }
+
+    pub(crate) fn restore_blocking(&self, if_moved: IfMoved) -> io::Result<bool> {
+        let directory = parent(&self.path);
+        let mut handle = self.metadata_dir.lock();
+        // A deleted directory cannot be examined on every filesystem, and its files must be restored all the same.
+        let displacement = handle.as_ref().and_then(|handle| handle.displacement().ok()?);
+        let shown = directory.display();
+        if displacement == Some(Displacement::Unmounted) {
+            return Err(io::Error::other(format!(
+                "{shown} is on another filesystem than before: mount it again"
+            )));
+        }
+        if displacement == Some(Displacement::Moved) && if_moved == IfMoved::Wait {
+            return Err(io::Error::other(format!("{shown} was moved: move it back")));
+        }
+
+        let mut restored = self.folder.restore()?;
+        if displacement.is_some() {
+            *handle = DirectoryHandle::open(directory).ok();
+        }
+        if let Some(identity) = &self.identity
+            && matches!(MetaProperties::read(directory), Ok(None))
+        {
+            identity.write(directory).map_err(io::Error::other)?;
+            restored.push(directory.join("meta.properties"));
+        }
+        if restored.is_empty() {
+            return Ok(false);
+        }
+        tracing::warn!(?restored, "rewrote quorum files that were deleted or moved; put no older copy back");
+        lock_out_kafka(&self.path)?;
+        Ok(true)
+    }
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
