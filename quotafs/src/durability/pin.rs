@@ -16,7 +16,7 @@ use rustix::fs::{Mode, OFlags, open};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use crate::mount::watchdog::close_descriptors;
+use crate::mount::watchdog::unshare_descriptors;
 use crate::volume::{by_descriptor, reopen_as_owner};
 
 const PATH_ONLY: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
@@ -108,7 +108,7 @@ impl Table {
         }
         let ((messages, inbox), (started, start)) = (sync_channel(QUEUE), sync_channel(1));
         let thread = move || {
-            let own = close_descriptors(libc::CLOSE_RANGE_UNSHARE);
+            let own = unshare_descriptors();
             if started.send(own.and_then(|()| std::fs::canonicalize("/proc/thread-self/fd"))).is_ok() {
                 serve(&inbox);
             }

@@ -72,7 +72,7 @@ pub(crate) fn is_own_thread(thread: u32) -> bool {
 /// Gives this thread a descriptor table that has none of the process's files. Copies of the standard streams would
 /// keep a daemon's caller waiting for the end of its output.
 fn leave_descriptor_table() -> io::Result<()> {
-    close_descriptors(libc::CLOSE_RANGE_UNSHARE)?;
+    unshare_descriptors()?;
     let null = File::options().read(true).write(true).open("/dev/null")?;
     rustix::stdio::dup2_stdin(&null)?;
     rustix::stdio::dup2_stdout(&null)?;
@@ -97,6 +97,8 @@ fn command(connection: Connection, after_death: AfterDeath) -> Command {
 
     let command_line = CommandLine::new();
     let watch = move || {
+        // A signal to all processes of a service or session must not end the watchdog before the server, or run the
+        // server's handlers in it.
         block_signals();
         // With the server's name or command line, a command that kills the server by either would kill the watchdog too.
         if let Some(command_line) = &command_line {
@@ -149,18 +151,24 @@ impl CommandLine {
     }
 }
 
-/// Keeps a signal to all processes of a service or session from ending the watchdog before the server, and from
-/// running the server's handlers in it.
+/// Gives this thread a descriptor table of its own, with only the standard streams.
+pub(crate) fn unshare_descriptors() -> io::Result<()> {
+    // Signal handlers wake their process by writing to a descriptor, whose number means another file here.
+    block_signals();
+    close_descriptors(libc::CLOSE_RANGE_UNSHARE)
+}
+
+/// Blocks all signals in the calling thread.
 fn block_signals() {
     let mut all = MaybeUninit::<libc::sigset_t>::uninit();
     // SAFETY: the pointer is valid for writing a signal set.
     unsafe { libc::sigfillset(all.as_mut_ptr()) };
     // SAFETY: `sigfillset` has initialized the set, and the old mask may be null.
-    unsafe { libc::sigprocmask(libc::SIG_BLOCK, all.as_ptr(), std::ptr::null_mut()) };
+    unsafe { libc::pthread_sigmask(libc::SIG_BLOCK, all.as_ptr(), std::ptr::null_mut()) };
 }
 
 /// Close all descriptors but standard input, output and error.
-pub(crate) fn close_descriptors(flags: libc::c_uint) -> io::Result<()> {
+fn close_descriptors(flags: libc::c_uint) -> io::Result<()> {
     // SAFETY: nothing uses these descriptors again: the caller is either a forked child, or a thread that
     // unshares its descriptor table with this call.
     match unsafe { libc::syscall(libc::SYS_close_range, 3, libc::c_uint::MAX, flags) } {

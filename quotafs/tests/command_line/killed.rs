@@ -131,6 +131,22 @@ fn the_commands_of_a_killed_run_or_sweep_end() {
 }
 
 #[test]
+fn a_signal_is_not_lost_in_the_thread_that_has_its_own_descriptors() {
+    let fixture = Fixture::new();
+    let mut serving = fixture.serve(&[]);
+    watchdog_of(&serving);
+    let threads = std::fs::read_dir(format!("/proc/{}/task", serving.id())).unwrap();
+    let thread = threads
+        .map(Result::unwrap)
+        .find(|it| std::fs::read(it.path().join("comm")).is_ok_and(|name| name == b"quotafs-watch\n"));
+    let thread = thread.unwrap().file_name().to_str().unwrap().parse().unwrap();
+    // This signals the whole process, and Linux prefers the named thread.
+    kill_process(Pid::from_raw(thread).unwrap(), Signal::TERM).unwrap();
+    until("it has unmounted", || !fixture.is_mounted());
+    assert!(serving.wait().unwrap().success());
+}
+
+#[test]
 fn the_watchdog_has_a_command_line_of_its_own() {
     let fixture = Fixture::new();
     let mut serving = fixture.serve(&[]);
