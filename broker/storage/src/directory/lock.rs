@@ -36,15 +36,8 @@ impl DirectoryLock {
         // Take an open file description (OFD) lock. It conflicts with the POSIX record lock that Apache Kafka takes
         // through `FileChannel.lock`, and also with other lockers in this process. Do not add a `flock`: NFS maps
         // that to a record lock, which would conflict with the OFD lock.
-        let whole_file = libc::flock {
-            l_type: libc::F_WRLCK as _,
-            l_whence: libc::SEEK_SET as _,
-            l_start: 0,
-            l_len: 0,
-            l_pid: 0,
-        };
-        match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file)) {
-            Ok(_) => Ok(Some(Self { file })),
+        match set_lock(&file, libc::F_WRLCK) {
+            Ok(()) => Ok(Some(Self { file })),
             Err(Errno::EACCES | Errno::EAGAIN) => Ok(None),
             Err(errno) => Err(FileError::of("lock", &path)(errno.into())),
         }
@@ -62,11 +55,33 @@ impl DirectoryLock {
     }
 }
 
+impl Drop for DirectoryLock {
+    fn drop(&mut self) {
+        // Closing alone leaves the lock with a child process that has yet to call `exec`. It covers an error here.
+        let _ = set_lock(&self.file, libc::F_UNLCK);
+    }
+}
+
+fn set_lock(file: &OwnedFd, kind: libc::c_int) -> Result<(), Errno> {
+    let whole_file =
+        libc::flock { l_type: kind as _, l_whence: libc::SEEK_SET as _, l_start: 0, l_len: 0, l_pid: 0 };
+    fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file)).map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     use rustix::fs::{FlockOperation, fcntl_lock};
 
     use super::*;
+
+    #[test]
+    fn an_inherited_descriptor_does_not_keep_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let held = DirectoryLock::acquire(directory.path()).unwrap().unwrap();
+        let _inherited = held.file.try_clone().unwrap();
+        drop(held);
+        assert!(DirectoryLock::acquire(directory.path()).unwrap().is_some());
+    }
 
     #[test]
     fn it_excludes_another_holder_and_kafkas_record_lock_but_takes_no_flock() {
