@@ -43,22 +43,22 @@ impl ControllerFiles {
     pub(crate) fn restore_blocking(&self, if_moved: IfMoved) -> io::Result<bool> {
         let directory = parent(&self.path);
         let mut handle = self.metadata_dir.lock();
-        // A deleted directory cannot be examined on every filesystem, and its files must be restored all the same.
-        let displacement = handle.as_ref().and_then(|handle| handle.displacement().ok()?);
-        let shown = directory.display();
-        if displacement == Some(Displacement::Unmounted) {
-            return Err(io::Error::other(format!(
-                "{shown} is on another filesystem than before: mount it again"
-            )));
-        }
-        if displacement == Some(Displacement::Moved) && if_moved == IfMoved::Wait {
-            return Err(io::Error::other(format!("{shown} was moved: move it back")));
+        if let Some(handle) = handle.as_mut() {
+            let refused = |reason| Err(io::Error::other(format!("{} {reason}", directory.display())));
+            // A deleted directory cannot be examined on every filesystem. Its files must be restored all the same.
+            match handle.displacement().unwrap_or_default() {
+                None => {}
+                Some(Displacement::Unmounted) => {
+                    return refused("is on another filesystem than before: mount it again");
+                }
+                Some(Displacement::Moved) if if_moved == IfMoved::Wait => {
+                    return refused("was moved: move it back");
+                }
+                Some(_) => *handle = handle.recreate().map_err(io::Error::other)?,
+            }
         }
 
         let mut restored = self.folder.restore()?;
-        if displacement.is_some() {
-            *handle = DirectoryHandle::open(directory).ok();
-        }
         if let Some(identity) = &self.identity
             && matches!(MetaProperties::read(directory), Ok(None))
         {

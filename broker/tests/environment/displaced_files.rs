@@ -1,13 +1,16 @@
 //! Tests of files and directories that are moved, deleted or unmounted under a running node.
 
-use std::ffi::OsString;
+use std::ffi::{CString, OsString};
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
-use rustix::mount::{UnmountFlags, mount_bind, unmount};
+use quotafs::fault::{Effect, Operation, Rule};
+use rustix::mount::{MountFlags, UnmountFlags, mount, mount_bind, unmount};
 use rustix::process::Signal;
+use storage::{DirectoryHandle, Displacement};
 
 use super::{BOTH, create_topic};
 use crate::monitoring::process::{PLIMSOLL, Process, cluster, started};
@@ -121,9 +124,51 @@ async fn a_deleted_directory_is_restored_although_a_backup_has_links_to_its_file
     until("Kafka is locked out again", async || controller.data().join(lockout).exists()).await;
 }
 
-struct BindMount(PathBuf);
+#[tokio::test(flavor = "multi_thread")]
+async fn the_target_of_a_linked_log_directory_is_restored() {
+    let [mut node] = cluster([BOTH], &[]);
+    let link = node.home.path().join("link");
+    fs::create_dir(node.data()).unwrap();
+    symlink(node.data(), &link).unwrap();
+    node.set(&[("KAFKA_LOG_DIRS", link.join("logs").to_str().unwrap())]);
+    survives_the_loss_of(node, &["data"]).await;
+}
 
-impl Drop for BindMount {
+#[tokio::test(flavor = "multi_thread")]
+async fn quorum_files_are_restored_and_preallocated_without_room_for_a_second_copy() {
+    let [controller] = started(["controller"], &[]).await;
+    controller.disk.set_quota(controller.disk.status().unwrap().mount.used_bytes + (256 << 10)).unwrap();
+    let log = controller.data().join("__cluster_metadata-0/log.0");
+    let blocks = log.metadata().unwrap().blocks();
+    fs::remove_file(&log).unwrap();
+    until("the file has its space", async || log.metadata().is_ok_and(|it| it.blocks() >= blocks)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_waits_for_the_check_of_a_slow_disk() {
+    let [mut node] = started([BOTH], &[]).await;
+    shell(&node, r#""$0" topic create t --partitions 8 && echo kept | "$0" topic produce t --partition 7"#)
+        .await;
+    let log = |index| node.data().join(format!("t-{index}"));
+    until("all logs exist", async || (0..8).all(|index| log(index).join("partition.metadata").exists()))
+        .await;
+    node.disk
+        .faults()
+        .add(Rule::new("slow", Effect::DelayMs(800)).on([Operation::Opendir]).at("**/t-*"))
+        .unwrap();
+    until("a check has begun", async || node.disk.faults().wait_for_hits("slow", 1, Duration::ZERO)).await;
+    let segment = log(7).join("00000000000000000000.log");
+    fs::remove_file(&segment).unwrap();
+    node.signal(Signal::TERM);
+    node.until_logged(&["files with records were deleted"]).await;
+    node.disk.faults().clear();
+    until("the process exits", async || node.has_exited()).await;
+    assert!(segment.exists());
+}
+
+struct Mounted(PathBuf);
+
+impl Drop for Mounted {
     fn drop(&mut self) {
         unmount(&self.0, UnmountFlags::DETACH).unwrap();
     }
@@ -136,7 +181,7 @@ async fn nothing_is_written_below_a_bind_mount_of_the_same_filesystem() {
     let [node] = &mut nodes;
     let [source, target] = ["source", "target"].map(|name| node.home.path().join(name));
     [&source, &target].into_iter().for_each(|path| fs::create_dir(path).unwrap());
-    let mount = || mount_bind(&source, &target).map(|()| BindMount(target.clone())).unwrap();
+    let mount = || mount_bind(&source, &target).map(|()| Mounted(target.clone())).unwrap();
     let mounted = mount();
     node.set(&[("KAFKA_LOG_DIRS", target.to_str().unwrap())]);
     node.start();
@@ -150,6 +195,34 @@ async fn nothing_is_written_below_a_bind_mount_of_the_same_filesystem() {
     assert_eq!(names_in(&target), [""; 0]);
     let _mounted = mount();
     assert_eq!(topics_after_start(&mut nodes).await, ["t"]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_move_after_a_remount_and_a_deletion_on_overlayfs_are_recognized() {
+    let root = tempfile::tempdir().unwrap();
+    mount("tmpfs", root.path(), "tmpfs", MountFlags::empty(), None).unwrap();
+    let _with_all_below = Mounted(root.path().to_owned());
+    let [lower, upper, work, target] =
+        ["lower", "upper", "work", "target"].map(|name| root.path().join(name));
+    for path in [&lower.join("moved"), &lower.join("deleted"), &upper, &work, &target] {
+        fs::create_dir_all(path).unwrap();
+    }
+    mount_bind(&lower, &target).unwrap();
+    let mut handle = DirectoryHandle::open(&target.join("moved")).unwrap();
+    unmount(&target, UnmountFlags::DETACH).unwrap();
+    assert_eq!(handle.displacement().unwrap(), Some(Displacement::Unmounted));
+    mount_bind(&lower, &target).unwrap();
+    assert_eq!(handle.displacement().unwrap(), None);
+    fs::rename(target.join("moved"), target.join("aside")).unwrap();
+    assert_eq!(handle.displacement().unwrap(), Some(Displacement::Moved));
+
+    let layers =
+        format!("lowerdir={},upperdir={},workdir={}", lower.display(), upper.display(), work.display());
+    mount("overlay", &target, "overlay", MountFlags::empty(), &*CString::new(layers).unwrap()).unwrap();
+    let mut handle = DirectoryHandle::open(&target.join("deleted")).unwrap();
+    fs::remove_dir(target.join("deleted")).unwrap();
+    assert_eq!(handle.displacement().unwrap(), Some(Displacement::Deleted));
 }
 
 fn names_in(directory: &Path) -> Vec<OsString> {

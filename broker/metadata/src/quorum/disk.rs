@@ -1,18 +1,18 @@
 //! The storage for a quorum member's files: a directory in production, or memory in a simulation.
 
-use std::fs::{File, Metadata, OpenOptions};
+mod named_file;
+
+use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use rustix::fs::{AtFlags, CWD};
-use rustix::io::Errno;
+use parking_lot::Mutex;
 
 use super::format::pair::Kind;
+use named_file::NamedFile;
 
 /// Opens a member's files.
 pub trait Disk: Send + Sync + 'static {
@@ -116,11 +116,12 @@ impl Folder {
             files.iter().filter_map(Weak::upgrade).collect()
         };
         let mut restored = Vec::new();
-        for file in files {
+        for file in &files {
             if file.restore()? {
                 restored.push(file.path.clone());
             }
         }
+        files.iter().for_each(|file| file.fill_holes());
         Ok(restored)
     }
 }
@@ -131,7 +132,7 @@ impl Disk for Folder {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
         // Sync the directory, so that a newly created file survives a crash.
         File::open(&self.path)?.sync_all()?;
-        let file = Arc::new(NamedFile { path, file: RwLock::new(file) });
+        let file = Arc::new(NamedFile::new(path, file));
         self.files.lock().push(Arc::downgrade(&file));
         Ok(Box::new(file))
     }
@@ -181,106 +182,6 @@ fn write_sparse(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.write_all_at(bytes.get(..used).unwrap_or(bytes), 0)?;
     file.set_len(bytes.len() as u64)?;
     file.sync_all()
-}
-
-/// An open file and its path.
-#[derive(Debug)]
-struct NamedFile {
-    path: PathBuf,
-    file: RwLock<File>,
-}
-
-impl NamedFile {
-    fn file(&self) -> RwLockReadGuard<'_, File> {
-        self.file.read()
-    }
-
-    /// Whether the path is missing, or refers to a different inode than `file`.
-    fn is_displaced(&self, file: &File) -> io::Result<bool> {
-        let identity = |of: Metadata| (of.dev(), of.ino());
-        match std::fs::metadata(&self.path) {
-            Ok(named) => Ok(identity(named) != identity(file.metadata()?)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Puts the open file back at its path if it was unlinked, moved or replaced. Returns whether it did.
-    fn restore(&self) -> io::Result<bool> {
-        if !self.is_displaced(&self.file())? {
-            return Ok(false);
-        }
-        // Hold the write lock so that the file cannot change while it is copied.
-        let mut file = self.file.write();
-        let directory = self.path.parent().unwrap_or(Path::new("."));
-        recreate_directory(directory, &file.metadata()?)?;
-
-        let temporary = self.path.with_extension("mended");
-        // An interrupted attempt may have left a link to the file itself, which must not be overwritten.
-        if temporary.try_exists()? {
-            std::fs::remove_file(&temporary)?;
-        }
-        // A copy would leave a moved file stale, and moving that back would undo votes and committed entries.
-        let descriptor = format!("/proc/self/fd/{}", file.as_raw_fd());
-        let linked = rustix::fs::linkat(CWD, descriptor, CWD, &temporary, AtFlags::SYMLINK_FOLLOW);
-        if linked.is_ok() {
-            std::fs::rename(&temporary, &self.path)?;
-        } else if linked == Err(Errno::XDEV) && file.metadata()?.nlink() > 0 {
-            return Err(io::Error::other(format!("{} is on another mount than before", directory.display())));
-        } else {
-            let copy = File::create_new(&temporary)?;
-            copy_all(&file, &copy).inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
-            std::fs::rename(&temporary, &self.path)?;
-            *file = copy;
-        }
-        File::open(directory)?.sync_all()?;
-        Ok(true)
-    }
-}
-
-/// Creates what is missing of the directory that held `file`, unless that would be on another filesystem.
-fn recreate_directory(directory: &Path, file: &Metadata) -> io::Result<()> {
-    let directory = std::path::absolute(directory)?;
-    let missing: Vec<_> = directory.ancestors().take_while(|path| !path.exists()).collect();
-    let nearest = directory.ancestors().nth(missing.len()).unwrap_or(Path::new("/"));
-    if std::fs::metadata(nearest)?.dev() != file.dev() {
-        return Err(io::Error::other(format!(
-            "{} is on another filesystem than before",
-            directory.display()
-        )));
-    }
-    missing.into_iter().rev().try_for_each(|path| Folder::create(path.to_owned()).map(drop))
-}
-
-fn copy_all(from: &File, to: &File) -> io::Result<()> {
-    let mut buffer = vec![0; 1 << 20];
-    let mut position = 0;
-    loop {
-        let read = from.read_at(&mut buffer, position)?;
-        if read == 0 {
-            return to.sync_all();
-        }
-        to.write_all_at(buffer.get(..read).unwrap_or_default(), position)?;
-        position += read as u64;
-    }
-}
-
-impl DiskFile for Arc<NamedFile> {
-    fn length(&self) -> io::Result<u64> {
-        self.file().metadata().map(|metadata| metadata.len())
-    }
-
-    fn read_at(&self, bytes: &mut [u8], at: u64) -> io::Result<()> {
-        self.file().read_exact_at(bytes, at)
-    }
-
-    fn write_at(&self, bytes: &[u8], at: u64) -> io::Result<()> {
-        self.file().write_all_at(bytes, at)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.file().sync_data()
-    }
 }
 
 #[cfg(test)]

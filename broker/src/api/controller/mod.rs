@@ -47,7 +47,9 @@ use std::time::Duration;
 use kafka_protocol::messages::*;
 use metadata::MetadataImage;
 use metadata::controller::{Controller, ControllerConfig};
-use metadata::quorum::{Checkpoint, Folder, Member, QuorumConfig, StartError, StartOptions, Voter};
+use metadata::quorum::{
+    Checkpoint, Folder, Member, QuorumConfig, StartError, StartOptions, StorageState, Voter,
+};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use wire::ids::BrokerId as NodeId;
@@ -358,7 +360,9 @@ impl ControllerNode {
         self.controller.stop().await;
         // The periodic check may not have seen a deletion yet, and the files' content ends with the process.
         let restoring = async { tokio::time::timeout(RESTORE_MAX, self.files.restore(IfMoved::Link)).await? };
-        if let Err(error) = restoring.await {
+        if self.member.storage_state() != StorageState::Stalled
+            && let Err(error) = restoring.await
+        {
             tracing::error!(%error, "the next start may not find the quorum's files");
         }
         self.member.stop().await;

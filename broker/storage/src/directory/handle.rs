@@ -1,12 +1,12 @@
 //! Tells what has become of a directory since it was opened.
 
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags};
 
 use crate::FileError;
-use crate::log::Identity;
+use crate::log::{Identity, io};
 
 /// Why a directory's path no longer leads to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,20 +50,28 @@ impl DirectoryHandle {
     ///
     /// # Errors
     /// When the directory or its path cannot be examined.
-    pub fn displacement(&self) -> Result<Option<Displacement>, FileError> {
-        let own = Identity::of(&self.descriptor, &self.path)?;
-        for path in self.path.ancestors().chain([Path::new(".")]) {
-            let Some(nearest) = Identity::named(path)? else { continue };
-            if nearest == own && path == self.path {
-                return Ok(None);
+    pub fn displacement(&mut self) -> Result<Option<Displacement>, FileError> {
+        let own = self.identity()?;
+        if Identity::named(&self.path)? == Some(own) {
+            // A filesystem that was mounted again has a new mount id, which only a new descriptor shows.
+            if let Ok(reopened) = Self::open(&self.path)
+                && reopened.identity()? == own
+            {
+                *self = reopened;
             }
-            let exists = rustix::fs::fstat(&self.descriptor).is_ok_and(|stat| stat.st_nlink > 0);
-            // A bind mount can have the device of its mount point. It also gets a new id when it is mounted again,
-            // which must not prevent a later restore of the deleted directory.
-            let is_unbound = exists && mount_id(&self.descriptor, Path::new("")) != mount_id(CWD, path);
-            return Ok(Some(if nearest.device != own.device || is_unbound {
+            return Ok(None);
+        }
+
+        let exists = self.exists();
+        let target = without_dangling_links(&self.path);
+        for path in target.ancestors().chain([Path::new(".")]) {
+            let Some(nearest) = Identity::named(path)? else { continue };
+            // A bind mount can have the device of its mount point.
+            let is_unmounted = nearest.device != own.device
+                || (exists && mount_id(&self.descriptor, Path::new("")) != mount_id(CWD, path));
+            return Ok(Some(if is_unmounted {
                 Displacement::Unmounted
-            } else if path == self.path {
+            } else if path == target {
                 Displacement::Replaced
             } else if exists {
                 Displacement::Moved
@@ -73,6 +81,42 @@ impl DirectoryHandle {
         }
         Ok(Some(Displacement::Unmounted))
     }
+
+    /// Opens the directory that is now at the path, after creating it if there is none.
+    ///
+    /// # Errors
+    /// When it cannot be created.
+    pub fn recreate(&self) -> Result<Self, FileError> {
+        io::create_with_parents(&without_dangling_links(&self.path))?;
+        Self::open(&self.path)
+    }
+
+    fn identity(&self) -> Result<Identity, FileError> {
+        Identity::of(&self.descriptor, &self.path)
+    }
+
+    fn exists(&self) -> bool {
+        // On overlayfs, a deleted directory of a lower layer still counts a link.
+        let name = std::fs::read_link(format!("/proc/self/fd/{}", self.descriptor.as_raw_fd()));
+        let is_deleted = name.is_ok_and(|name| name.to_string_lossy().ends_with(" (deleted)"));
+        !is_deleted && rustix::fs::fstat(&self.descriptor).is_ok_and(|stat| stat.st_nlink > 0)
+    }
+}
+
+/// Replaces each symbolic link in `path` whose target is missing by that target.
+fn without_dangling_links(path: &Path) -> PathBuf {
+    /// As many as Linux follows.
+    const LINKS_MAX: usize = 40;
+    let follow = |path: &PathBuf| {
+        let link = path.ancestors().find(|it| it.is_symlink() && !it.exists())?;
+        let target = link.parent()?.join(link.read_link().ok()?);
+        Some(target.join(path.strip_prefix(link).ok()?).components().collect())
+    };
+    // Collecting the components drops a trailing slash, with which a link would be followed.
+    std::iter::successors(Some(path.components().collect()), follow)
+        .take(LINKS_MAX)
+        .last()
+        .unwrap_or_default()
 }
 
 /// Linux before 5.8 reports 0 for every mount.

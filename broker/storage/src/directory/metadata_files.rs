@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use super::lock::DirectoryLock;
 use super::{DirectoryHandle, Displacement, LogDirectory, MetaProperties, State};
 use crate::FileError;
-use crate::log::io;
 
 /// Why a directory's files cannot be restored.
 #[derive(Debug, thiserror::Error)]
@@ -43,21 +42,20 @@ impl LogDirectory {
     /// Checks whether the configured path still refers to the directory that was opened. Returns `None` if it does,
     /// and otherwise a description of what changed.
     pub(crate) fn displacement(&self) -> Result<Option<String>, FileError> {
-        let metadata_files = self.metadata_files.lock();
-        let Some(dir) = &metadata_files.dir else { return Ok(None) };
+        let mut metadata_files = self.metadata_files.lock();
+        let Some(dir) = &mut metadata_files.dir else { return Ok(None) };
         Ok(dir.displacement()?.map(|displacement| displacement.to_string()))
     }
 
     /// Recreates the directory at its path.
     pub(crate) fn restore_dir(&self) -> Result<(), RestoreError> {
         let mut metadata_files = self.metadata_files.lock();
-        let old = metadata_files.dir.as_ref().ok_or(RestoreError::Offline)?;
-        match old.displacement()? {
+        let old = metadata_files.dir.as_mut().ok_or(RestoreError::Offline)?;
+        let dir = match old.displacement()? {
             None => return Ok(()),
             Some(Displacement::Unmounted) => return Err(RestoreError::OtherFilesystem(self.path.clone())),
-            Some(_) => io::create_with_parents(&self.path)?,
-        }
-        let dir = DirectoryHandle::open(&self.path)?;
+            Some(_) => old.recreate()?,
+        };
         // If another directory has taken this one's place, its `meta.properties` may hold different ids, which would
         // make the next start-up fail. Rename that file so that the correct one can be written.
         if MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use wire::ids::TopicPartition;
 
 use super::file_watcher::FileWatcher;
@@ -25,29 +26,23 @@ pub struct RestoredDirectory {
     pub logs: Vec<(TopicPartition, Result<Restored, OpenError>)>,
 }
 
-/// How long [`LogManager::check_files`] waits for a directory, whose disk may hang.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long one disk operation may block before [`LogManager::check_files`] gives up on its directory.
+const BLOCKED_MAX: Duration = Duration::from_secs(5);
+/// Its overall limit, because not every disk operation is tracked.
+const CHECK_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl LogManager {
     /// Looks for deleted files now, so that the directories' statuses do not depend on when the periodic check ran.
     pub async fn check_files(&self) {
-        let checks =
+        let watchers =
             self.directories.iter().zip(&self.maintenance_workers).map(|(directory, maintenance)| {
-                let watcher = FileWatcher {
+                FileWatcher {
                     directory: Arc::clone(directory),
                     logs: Arc::clone(&self.logs),
                     mailbox: Arc::clone(&maintenance.mailbox),
-                };
-                parallel::start("check-files", move || watcher.run_once())
+                }
             });
-        let checks: Vec<_> = checks.collect();
-        let deadline = tokio::time::Instant::now() + CHECK_TIMEOUT;
-        for (directory, check) in self.directories.iter().zip(checks) {
-            let checked = async { directory.unless_stalled(check.ok()?).await.ok()?.ok() };
-            if tokio::time::timeout_at(deadline, checked).await != Ok(Some(())) {
-                tracing::warn!(path = %directory.path.display(), "cannot check a log directory for deleted files");
-            }
-        }
+        join_all(watchers.map(check_now)).await;
     }
 
     /// Restores externally deleted files in all log directories concurrently. A log that gets all its records back
@@ -72,6 +67,24 @@ impl LogManager {
             }));
         }
         restored
+    }
+}
+
+async fn check_now(watcher: FileWatcher) {
+    let directory = Arc::clone(&watcher.directory);
+    let check = move || {
+        // The periodic check may hang in this call untracked, with the lock that this one needs.
+        let _ = watcher.directory.stall.activity.track(|| watcher.directory.displacement());
+        watcher.run_once();
+    };
+    let is_checked = tokio::select! {
+        biased;
+        checked = async { parallel::start("check-files", check).ok()?.await.ok() } => checked.is_some(),
+        () = directory.stall.activity.blocked_for(BLOCKED_MAX) => false,
+        () = tokio::time::sleep(CHECK_TIMEOUT) => false,
+    };
+    if !is_checked {
+        tracing::warn!(path = %directory.path.display(), "cannot check a log directory for deleted files");
     }
 }
 
