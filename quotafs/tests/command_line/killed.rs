@@ -131,19 +131,20 @@ fn the_commands_of_a_killed_run_or_sweep_end() {
 }
 
 #[test]
-fn a_signal_is_not_lost_in_the_thread_that_has_its_own_descriptors() {
+fn no_signal_handler_runs_in_the_thread_that_has_its_own_descriptors() {
     let fixture = Fixture::new();
     let mut serving = fixture.serve(&[]);
-    watchdog_of(&serving);
     let threads = std::fs::read_dir(format!("/proc/{}/task", serving.id())).unwrap();
-    let thread = threads
-        .map(Result::unwrap)
-        .find(|it| std::fs::read(it.path().join("comm")).is_ok_and(|name| name == b"quotafs-watch\n"));
-    let thread = thread.unwrap().file_name().to_str().unwrap().parse().unwrap();
-    // This signals the whole process, and Linux prefers the named thread.
-    kill_process(Pid::from_raw(thread).unwrap(), Signal::TERM).unwrap();
-    until("it has unmounted", || !fixture.is_mounted());
-    assert!(serving.wait().unwrap().success());
+    let mut statuses = threads.filter_map(|it| std::fs::read_to_string(it.ok()?.path().join("status")).ok());
+    let status = statuses.find(|it| it.starts_with("Name:\tquotafs-watch\n")).unwrap();
+    fixture.run("unmount", &[]);
+    serving.wait().unwrap();
+
+    let blocked = status.lines().find_map(|line| line.strip_prefix("SigBlk:\t")).unwrap();
+    let blocked = u64::from_str_radix(blocked, 16).unwrap();
+    for signal in [Signal::CHILD, Signal::INT, Signal::TERM] {
+        assert_ne!(blocked & (1 << (signal.as_raw() - 1)), 0, "{signal:?}");
+    }
 }
 
 #[test]
