@@ -23,15 +23,16 @@ pub(crate) struct ControllerFiles {
     /// The quorum's directory, inside the metadata directory.
     pub(crate) path: PathBuf,
     folder: Folder,
-    metadata_dir: Mutex<Option<DirectoryHandle>>,
+    /// The metadata directory and the quorum's. Each can be a mount or a link.
+    handles: Mutex<[Option<DirectoryHandle>; 2]>,
     /// `None` in a log directory, where the broker restores `meta.properties`.
     identity: Option<MetaProperties>,
 }
 
 impl ControllerFiles {
     pub(crate) fn new(path: PathBuf, folder: Folder, identity: Option<MetaProperties>) -> Arc<Self> {
-        let metadata_dir = Mutex::new(DirectoryHandle::open(parent(&path)).ok());
-        Arc::new(Self { path, folder, metadata_dir, identity })
+        let handles = Mutex::new([parent(&path), &path].map(|path| DirectoryHandle::open(path).ok()));
+        Arc::new(Self { path, folder, handles, identity })
     }
 
     /// Returns whether a file was missing.
@@ -42,21 +43,10 @@ impl ControllerFiles {
 
     pub(crate) fn restore_blocking(&self, if_moved: IfMoved) -> io::Result<bool> {
         let directory = parent(&self.path);
-        let mut handle = self.metadata_dir.lock();
-        if let Some(handle) = handle.as_mut() {
-            let refused = |reason| Err(io::Error::other(format!("{} {reason}", directory.display())));
-            // A deleted directory cannot be examined on every filesystem. Its files must be restored all the same.
-            match handle.displacement().unwrap_or_default() {
-                None => {}
-                Some(Displacement::Unmounted) => {
-                    return refused("is on another filesystem than before: mount it again");
-                }
-                Some(Displacement::Moved) if if_moved == IfMoved::Wait => {
-                    return refused("was moved: move it back");
-                }
-                Some(_) => *handle = handle.recreate().map_err(io::Error::other)?,
-            }
-        }
+        let mut handles = self.handles.lock();
+        let [metadata_dir, quorum_dir] = &mut *handles;
+        restore_directory(directory, metadata_dir.as_mut(), if_moved)?;
+        restore_directory(&self.path, quorum_dir.as_mut(), IfMoved::Link)?;
 
         let mut restored = self.folder.restore()?;
         if let Some(identity) = &self.identity
@@ -72,6 +62,25 @@ impl ControllerFiles {
         lock_out_kafka(&self.path)?;
         Ok(true)
     }
+}
+
+fn restore_directory(path: &Path, handle: Option<&mut DirectoryHandle>, if_moved: IfMoved) -> io::Result<()> {
+    let Some(handle) = handle else { return Ok(()) };
+    let refused = |reason| Err(io::Error::other(format!("{} {reason}", path.display())));
+    // A deleted directory cannot be examined on every filesystem. Its files must be restored all the same.
+    match handle.displacement().unwrap_or_default() {
+        None => {}
+        Some(Displacement::Unmounted) => {
+            return refused("is on another filesystem than before: mount it again");
+        }
+        Some(Displacement::Moved) if if_moved == IfMoved::Wait => return refused("was moved: move it back"),
+        Some(_) => match handle.recreate() {
+            Ok(recreated) => *handle = recreated,
+            // Restoring the files tries again, and can make room on a full disk.
+            Err(error) => tracing::debug!(%error, "cannot recreate a directory of the quorum's files"),
+        },
+    }
+    Ok(())
 }
 
 fn parent(path: &Path) -> &Path {

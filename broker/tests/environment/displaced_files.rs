@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use storage::{DirectoryHandle, Displacement};
 
 use super::{BOTH, create_topic};
-use crate::monitoring::process::{PLIMSOLL, Process, cluster, started};
+use crate::monitoring::process::{PLIMSOLL, Process, ROOMY, cluster, started};
 use crate::wait::until;
 
 async fn move_away(node: &Process) -> PathBuf {
@@ -135,13 +135,30 @@ async fn the_target_of_a_linked_log_directory_is_restored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn quorum_files_are_restored_and_preallocated_without_room_for_a_second_copy() {
-    let [controller] = started(["controller"], &[]).await;
-    controller.disk.set_quota(controller.disk.status().unwrap().mount.used_bytes + (256 << 10)).unwrap();
-    let log = controller.data().join("__cluster_metadata-0/log.0");
-    let blocks = log.metadata().unwrap().blocks();
-    fs::remove_file(&log).unwrap();
-    until("the file has its space", async || log.metadata().is_ok_and(|it| it.blocks() >= blocks)).await;
+async fn quorum_files_are_restored_and_preallocated_without_any_free_space() {
+    let [mut controller, mut broker] = started(["controller", "broker"], &[]).await;
+    create_topic(&broker, "t", 1).await;
+    broker.stop(Signal::TERM).await;
+    controller.fill();
+    let files =
+        ["vote.0", "log.0", "log.1"].map(|name| controller.data().join("__cluster_metadata-0").join(name));
+    files.iter().for_each(|file| fs::remove_file(file).unwrap());
+    let has_space = |file: &PathBuf| file.metadata().is_ok_and(|it| it.blocks() * 512 >= it.len());
+    until("the files have their space", async || files.iter().all(has_space)).await;
+
+    controller.stop(Signal::KILL).await;
+    controller.disk.set_quota(ROOMY).unwrap();
+    assert_eq!(topics_after_start(&mut [controller, broker]).await, ["t"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_target_of_a_linked_quorum_directory_is_restored() {
+    let [mut node] = started([BOTH], &[]).await;
+    node.stop(Signal::TERM).await;
+    let (link, target) = (node.data().join("__cluster_metadata-0"), node.disk.path().join("quorum"));
+    fs::rename(&link, target).unwrap();
+    symlink("../quorum", link).unwrap();
+    survives_the_loss_of(node, &["quorum"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

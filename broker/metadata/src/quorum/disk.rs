@@ -116,13 +116,29 @@ impl Folder {
             files.iter().filter_map(Weak::upgrade).collect()
         };
         let mut restored = Vec::new();
-        for file in &files {
-            if file.restore()? {
-                restored.push(file.path.clone());
+        let mut restore_all = || {
+            for file in &files {
+                if file.restore()? {
+                    restored.push(file.path.clone());
+                }
             }
+            io::Result::Ok(())
+        };
+        let mut result = restore_all();
+        if let Err(error) = &result
+            && matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        {
+            // The preallocated space makes room for the copies. If it cannot be freed, they may still fit.
+            files.iter().for_each(|file| drop(file.make_sparse()));
+            result = restore_all();
         }
-        files.iter().for_each(|file| file.fill_holes());
-        Ok(restored)
+        // Every later call tries again.
+        if let Err(error) = files.iter().try_for_each(|file| file.preallocate())
+            && !restored.is_empty()
+        {
+            tracing::warn!(%error, "the restored quorum files are not preallocated, so commits need free space");
+        }
+        result.map(|()| restored)
     }
 }
 

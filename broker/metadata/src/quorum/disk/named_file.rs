@@ -9,18 +9,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{RwLock, RwLockReadGuard};
-use rustix::fs::{AtFlags, CWD};
+use rustix::fs::{AtFlags, CWD, FallocateFlags, fallocate, linkat};
 
 use super::{DiskFile, Folder};
 
-/// Files are copied in chunks of this size.
-static ZEROS: [u8; 32 << 10] = [0; _];
+const COPY_BYTES: usize = 1 << 20;
+/// The smallest range of zeros that becomes a hole.
+static ZEROS: [u8; 4096] = [0; _];
 
 /// An open file and its path.
 #[derive(Debug)]
 pub(super) struct NamedFile {
     pub(super) path: PathBuf,
     file: RwLock<File>,
+    /// Whether it has given up its preallocated space.
     is_sparse: AtomicBool,
 }
 
@@ -59,35 +61,52 @@ impl NamedFile {
             std::fs::remove_file(&temporary)?;
         }
         // A copy would leave a moved file stale, and moving that back would undo votes and committed entries.
-        if rustix::fs::linkat(CWD, descriptor_path(&file), CWD, &temporary, AtFlags::SYMLINK_FOLLOW).is_ok() {
+        let descriptor = format!("/proc/self/fd/{}", file.as_raw_fd());
+        if linkat(CWD, descriptor, CWD, &temporary, AtFlags::SYMLINK_FOLLOW).is_ok() {
             std::fs::rename(&temporary, &self.path)?;
         } else {
             let copy = File::create_new(&temporary)?;
-            // Most of a file is preallocated, and a full disk has room for that only once the original is closed.
-            copy_chunks(&file, &copy, |chunk| !is_zero(chunk))
+            copy_all(&file, &copy, self.is_sparse.load(Ordering::Relaxed))
                 .inspect_err(|_| drop(std::fs::remove_file(&temporary)))?;
             std::fs::rename(&temporary, &self.path)?;
             *file = copy;
-            self.is_sparse.store(true, Ordering::Relaxed);
         }
         File::open(directory)?.sync_all()?;
         Ok(true)
     }
 
-    /// Preallocates a restored file again. A failure is left to the next call, because the content is safe.
-    pub(super) fn fill_holes(&self) {
-        if !self.is_sparse.load(Ordering::Relaxed) {
-            return;
-        }
+    /// Frees the space of the file's trailing zeros, and makes a restore leave out all zeros.
+    pub(super) fn make_sparse(&self) -> io::Result<()> {
         let file = self.file.write();
-        // A failed writeback is reported once for each open file, and the member's next sync must still see it.
-        let reopened = File::options().write(true).open(descriptor_path(&file));
-        match reopened.and_then(|reopened| copy_chunks(&file, &reopened, is_zero)) {
-            Ok(()) => self.is_sparse.store(false, Ordering::Relaxed),
-            Err(error) => {
-                tracing::debug!(%error, path = %self.path.display(), "cannot preallocate a restored file")
+        self.is_sparse.store(true, Ordering::Relaxed);
+        let mut used_bytes = 0;
+        let length = read_chunks(&file, |chunk, position| {
+            if let Some((block, at)) = used_blocks(chunk, position).last() {
+                used_bytes = at + block.len() as u64;
             }
+            Ok(())
+        })?;
+        if used_bytes < length {
+            fallocate(
+                &*file,
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                used_bytes,
+                length - used_bytes,
+            )?;
         }
+        Ok(())
+    }
+
+    /// Undoes [`make_sparse`](Self::make_sparse).
+    pub(super) fn preallocate(&self) -> io::Result<()> {
+        if self.is_sparse.load(Ordering::Relaxed) {
+            let file = self.file();
+            if let length @ 1.. = file.metadata()?.len() {
+                fallocate(&*file, FallocateFlags::KEEP_SIZE, 0, length)?;
+            }
+            self.is_sparse.store(false, Ordering::Relaxed);
+        }
+        Ok(())
     }
 }
 
@@ -105,30 +124,36 @@ fn recreate_directory(directory: &Path, file: &Metadata) -> io::Result<()> {
     missing.into_iter().rev().try_for_each(|path| Folder::create(path.to_owned()).map(drop))
 }
 
-fn descriptor_path(file: &File) -> String {
-    format!("/proc/self/fd/{}", file.as_raw_fd())
-}
-
-fn is_zero(chunk: &[u8]) -> bool {
-    ZEROS.starts_with(chunk)
-}
-
-/// Copies the selected chunks to the same positions, gives `to` the same length, and syncs it.
-fn copy_chunks(from: &File, to: &File, is_selected: impl Fn(&[u8]) -> bool) -> io::Result<()> {
-    let mut buffer = ZEROS.to_vec();
+/// Calls `visit` with each chunk of `file` and its position. Returns the file's length.
+fn read_chunks(file: &File, mut visit: impl FnMut(&[u8], u64) -> io::Result<()>) -> io::Result<u64> {
+    let mut buffer = vec![0; COPY_BYTES];
     let mut position = 0;
     loop {
-        let read = from.read_at(&mut buffer, position)?;
-        let chunk = buffer.get(..read).unwrap_or_default();
-        if chunk.is_empty() {
-            to.set_len(position)?;
-            return to.sync_all();
+        let read = file.read_at(&mut buffer, position)?;
+        if read == 0 {
+            return Ok(position);
         }
-        if is_selected(chunk) {
-            to.write_all_at(chunk, position)?;
-        }
+        visit(buffer.get(..read).unwrap_or_default(), position)?;
         position += read as u64;
     }
+}
+
+/// The blocks of a chunk at `position` that are not all zeros, with their positions.
+fn used_blocks(chunk: &[u8], position: u64) -> impl Iterator<Item = (&[u8], u64)> {
+    let blocks = chunk.chunks(ZEROS.len()).zip((position..).step_by(ZEROS.len()));
+    blocks.filter(|(block, _)| !ZEROS.starts_with(block))
+}
+
+fn copy_all(from: &File, to: &File, is_sparse: bool) -> io::Result<()> {
+    let length = read_chunks(from, |chunk, position| {
+        if is_sparse {
+            used_blocks(chunk, position).try_for_each(|(block, at)| to.write_all_at(block, at))
+        } else {
+            to.write_all_at(chunk, position)
+        }
+    })?;
+    to.set_len(length)?;
+    to.sync_all()
 }
 
 impl DiskFile for Arc<NamedFile> {
