@@ -1,7 +1,16 @@
 //! Tests what happens when a replica's files are deleted externally while the broker runs.
 
+use std::path::Path;
+
 use crate::cluster::{Cluster, until};
 use broker::api::broker::log_dirs::RestoreLogDirsRequest;
+
+/// Deletes a directory in one step. A running broker would rewrite the first files while the others are removed.
+pub(crate) fn delete_at_once(directory: &Path) {
+    let aside = directory.with_file_name("aside");
+    std::fs::rename(directory, &aside).unwrap();
+    std::fs::remove_dir_all(aside).unwrap();
+}
 
 async fn in_sync(cluster: &Cluster, replicas: usize) {
     until(&format!("{replicas} replicas are in sync"), async || {
@@ -21,7 +30,7 @@ async fn a_replica_without_files_leaves_the_isr_until_they_are_restored() {
     in_sync(&cluster, 3).await;
     let leader = cluster.partition("t", 1).await.unwrap().leader_id.0;
     let folder = cluster.member(leader).disk.path().join("t-0");
-    std::fs::remove_dir_all(&folder).unwrap();
+    delete_at_once(&folder);
     in_sync(&cluster, 2).await;
     cluster.produce_until_accepted("t", "b", 100).await;
     assert!(!folder.exists(), "nothing is written there before someone says so");

@@ -19,6 +19,13 @@ fn folder_of(directory: &Path, log: &PartitionLog) -> std::path::PathBuf {
     directory.join(log.topic_partition().to_string())
 }
 
+/// Deletes a directory in one step. A running broker would rewrite the first files while the others are removed.
+fn delete_at_once(directory: &Path) {
+    let aside = directory.with_file_name("aside");
+    std::fs::rename(directory, &aside).unwrap();
+    std::fs::remove_dir_all(aside).unwrap();
+}
+
 async fn detached(manager: &LogManager, logs: usize) {
     wait_until("the deletion is noticed", || manager.directories()[0].detached_logs == logs).await;
 }
@@ -51,7 +58,7 @@ async fn a_log_without_its_files_takes_nothing_until_they_are_restored() {
     let bystander = create(&manager, "bystander", small_segments()).await;
     write(&victim, 0..10).await;
     write(&bystander, 0..1).await;
-    std::fs::remove_dir_all(folder_of(folder.path(), &victim)).unwrap();
+    delete_at_once(&folder_of(folder.path(), &victim));
     detached(&manager, 1).await;
     let refused = append(&victim, 10, 10).await.unwrap_err();
     assert!(
@@ -78,7 +85,7 @@ async fn a_deleted_log_does_not_fail_a_full_directory_that_gets_space() {
     write(&victim, 0..10).await;
     let count = fill(&bystander, 0).await;
     wait_for(&manager, 0, State::Saturated).await;
-    std::fs::remove_dir_all(folder_of(disk.path(), &victim)).unwrap();
+    delete_at_once(&folder_of(disk.path(), &victim));
     detached(&manager, 1).await;
 
     disk.set_quota(64 * MIB).unwrap();
@@ -100,7 +107,7 @@ async fn a_deleted_directory_comes_back_without_a_restart() {
     );
     write(&first, 0..10).await;
     write(&second, 0..3).await;
-    std::fs::remove_dir_all(&directory).unwrap();
+    delete_at_once(&directory);
     wait_for(&manager, 0, State::Detached).await;
     append(&first, 10, 10).await.unwrap_err();
     restore(&manager).await;

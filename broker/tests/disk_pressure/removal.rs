@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use super::support::*;
 use crate::cluster::{Cluster, until};
+use crate::deleted_files::delete_at_once;
 
 /// Removes segments of `t` with their indexes, and waits until the broker has noticed.
 async fn remove(cluster: &Cluster, id: i32, numbers: Range<usize>) {
@@ -80,7 +81,7 @@ async fn a_removed_partition_directory_can_be_confirmed_on_a_full_disk() {
     let cluster = start(1).await;
     write(&cluster, "t", &[1], 8).await;
     saturate(&cluster, 1, "t").await;
-    fs::remove_dir_all(disk(&cluster, 1).path().join("t-0")).unwrap();
+    delete_at_once(&disk(&cluster, 1).path().join("t-0"));
     stdout(log_dirs(cluster.address(1), &["--confirm-removal", "t-0"]).await);
     cluster.produce_until_accepted("t", "32", 1).await;
     assert_eq!(consume(&cluster, "t").await, [32]);

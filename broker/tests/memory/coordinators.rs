@@ -34,6 +34,9 @@ async fn fifty_coordinators_do_not_read_their_logs_at_once() {
     use crate::one_node::{create, format, start_with};
 
     const GROUPS: usize = 150;
+    if super::heap::has_run_alone() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     format(directory.path());
     let properties = [("offsets.topic.num.partitions", "50")];

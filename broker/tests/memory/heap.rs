@@ -1,6 +1,7 @@
 //! Counts the heap of this process. `wire` has the global allocator, so this wraps the C library's functions.
 
 use std::ffi::{c_int, c_void};
+use std::process::Command;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicIsize};
 
@@ -14,6 +15,20 @@ unsafe extern "C" {
     safe fn __libc_memalign(alignment: usize, size: usize) -> *mut c_void;
     fn __libc_realloc(memory: *mut c_void, size: usize) -> *mut c_void;
     fn __libc_free(memory: *mut c_void);
+}
+
+/// Under `cargo test`, other tests share the heap. This then runs the calling test in a process of its own, asserts
+/// that it passes, and returns true.
+pub(super) fn has_run_alone() -> bool {
+    const IS_ALONE: &str = "HEAP_TEST_IS_ALONE";
+    if ["NEXTEST", IS_ALONE].iter().any(|name| std::env::var_os(name).is_some()) {
+        return false;
+    }
+    let mut test = Command::new(std::env::current_exe().unwrap());
+    test.args(["--exact", std::thread::current().name().unwrap(), "--include-ignored"]).env(IS_ALONE, "1");
+    let output = String::from_utf8(test.output().unwrap().stdout).unwrap();
+    assert!(output.contains("ok. 1 passed"), "{output}");
+    true
 }
 
 /// The most that the heap held during `work`, beyond what it holds before and after.

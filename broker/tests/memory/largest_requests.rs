@@ -90,6 +90,9 @@ fn around_the_limit(schema: &Schema, filling: Filling) -> [Vec<u8>; 2] {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long, and counts the heap of the whole process"]
 async fn long_every_api_stays_within_its_charge() {
+    if heap::has_run_alone() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     one_node::format(directory.path());
     let (node, client) = one_node::start_with(directory.path(), &SETTINGS).await;
