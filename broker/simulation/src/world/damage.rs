@@ -1,8 +1,10 @@
 //! Faults that take data from one node: replaced, dropped and restored disks, and damaged or deleted files.
 
+use std::collections::BTreeMap;
+
 use super::nodes::DATA;
 use super::{ADMIN, BROKER_PORT, World, address};
-use crate::os::disk::{Disk, ROOT};
+use crate::os::disk::{Disk, InodeId, ROOT};
 use crate::os::{self, DiskId, clock};
 use crate::plan::{Damage, Fault, NodeId, Place};
 use crate::random::Random;
@@ -40,6 +42,7 @@ impl World {
         let _hold = self.kill(node);
         self.note_loss(node, true);
         self.mount_new_disk(node, mount);
+        self.note_abandoned_copies(node);
         self.node(node, |node| node.awaits_format = true);
         clock::sleep(duration_ms).await;
         while !self.format(node, self.plan.cluster.quorum, "--ignore-formatted").await {
@@ -142,7 +145,7 @@ impl World {
             self.note_loss(node, true);
         }
         if damage == Damage::RemoveLog {
-            self.note_abandoned_copy(node, partition);
+            self.note_abandoned_copies(node);
         }
         if damage == Damage::ChangeByte {
             let mut health = self.health.borrow_mut();
@@ -153,18 +156,32 @@ impl World {
     }
 
     /// The copy of a move becomes a stray if its source is removed, because no other log of that node has its records.
-    fn note_abandoned_copy(&self, node: NodeId, partition: usize) {
-        let is_copy = |name: &String| name.contains(&format!("-{partition}.")) && name.ends_with("-future");
-        if self.names_in_log_directories(node).iter().any(is_copy) {
-            self.health.borrow_mut().has_abandoned_copy.insert(node);
+    fn note_abandoned_copies(&self, node: NodeId) {
+        let entries = self.log_directory_entries(node);
+        for (id, name) in &entries {
+            let log = name.strip_suffix("-future").and_then(|name| name.rsplit_once('.'));
+            let Some((topic, partition)) = log.and_then(|(log, _)| log.rsplit_once('-')) else { continue };
+            // The copy's name has only the beginning of a long topic name.
+            let is_source =
+                |name: &String| name.starts_with(topic) && name.ends_with(&format!("-{partition}"));
+            if !entries.values().any(is_source) {
+                self.health.borrow_mut().abandoned_copies.insert(*id);
+            }
         }
     }
 
-    pub(super) fn names_in_log_directories(&self, node: NodeId) -> Vec<String> {
-        self.disks(node)
-            .into_values()
-            .flat_map(|disk| os::with(|kernel| kernel.disks[disk].list(DATA)))
-            .collect()
+    /// The names in a node's log directories, by an identity that a rename keeps.
+    pub(super) fn log_directory_entries(&self, node: NodeId) -> BTreeMap<(DiskId, InodeId), String> {
+        let mut entries = BTreeMap::new();
+        for id in self.disks(node).into_values() {
+            os::with(|kernel| {
+                let disk = &kernel.disks[id];
+                for name in disk.list(DATA) {
+                    entries.insert((id, disk.find(&format!("{DATA}/{name}")).expect("it is listed")), name);
+                }
+            });
+        }
+        entries
     }
 
     async fn delete_files(&'static self, node: NodeId, place: Place, duration_ms: u64) -> Option<()> {
@@ -172,7 +189,7 @@ impl World {
         let (disk, path) = self.find_log(node, &topic, partition)?;
         self.note_loss(node, true);
         os::with(|kernel| apply(&mut kernel.disks[disk], &path, Damage::RemoveLog, &mut kernel.random))?;
-        self.note_abandoned_copy(node, partition);
+        self.note_abandoned_copies(node);
         clock::sleep(duration_ms).await;
         if self
             .run(ADMIN, &format!("log-dirs --restore --broker {}:{BROKER_PORT}", address(node)))

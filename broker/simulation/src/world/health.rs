@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::World;
 use crate::check;
-use crate::os::clock;
+use crate::os::disk::InodeId;
+use crate::os::{DiskId, clock};
 use crate::plan::NodeId;
 
 pub(super) const OFFSETS: &str = "__consumer_offsets";
@@ -38,8 +39,8 @@ pub(crate) struct Health {
     /// Whether a transaction's marker or its coordinator's state may have been lost.
     pub(super) may_hang: bool,
     pub(super) may_have_strays: bool,
-    /// The nodes that have lost a log while it was moving to another directory.
-    pub(super) has_abandoned_copy: BTreeSet<NodeId>,
+    /// The directories of future logs whose source was lost during the move.
+    pub(super) abandoned_copies: BTreeSet<(DiskId, InodeId)>,
     /// Whether a share group may remember a share partition that `__share_group_state` has lost.
     pub(crate) may_lack_share_state: bool,
     pub(super) full_disks: usize,

@@ -23,10 +23,10 @@ impl World {
             }
         }
         for node in &self.plan.cluster.brokers {
-            let names = self.names_in_log_directories(*node);
-            if let Some(stray) = names.into_iter().find(|name| name.ends_with("-stray"))
+            let mut entries = self.log_directory_entries(*node);
+            entries.retain(|id, _| !self.health.borrow().abandoned_copies.contains(id));
+            if let Some(stray) = entries.into_values().find(|name| name.ends_with("-stray"))
                 && !self.health.borrow().may_have_strays
-                && !self.health.borrow().has_abandoned_copy.contains(node)
             {
                 report(
                     Kind::Stray,
