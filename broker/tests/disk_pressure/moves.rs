@@ -81,6 +81,12 @@ async fn begin_slow_move(cluster: &Cluster, disks: &[quotafs::QuotaDir; 2]) -> u
     source
 }
 
+/// A directory's count of replicas would not tell, because a consumer adds `__consumer_offsets` to the emptier one.
+async fn until_moved_from(disks: &[quotafs::QuotaDir; 2], source: usize) {
+    let has_log = |index: usize| disks[index].path().join("t-0").exists();
+    until("the log has moved", async || has_log(1 - source) && !has_log(source)).await;
+}
+
 fn has_copy(disk: &quotafs::QuotaDir) -> bool {
     disk.path()
         .read_dir()
@@ -106,7 +112,7 @@ async fn a_replica_moves_to_another_directory_while_it_is_written() {
         assert!(has_copy(&disks[1 - source]));
     }
     cluster.configure(ALL_BROKERS, KAFKA_RATE, "100000000").await;
-    until_directory(&cluster, 1, 1 - source, "replicas", 1).await;
+    until_moved_from(&disks, source).await;
     until_directory(&cluster, 1, source, "watermark_level", "low").await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..33));
     cluster.stop().await;
@@ -141,7 +147,7 @@ async fn a_requested_move_can_be_repeated_cancelled_and_requested_again() {
     assert!(!has_copy(&disks[1 - source]) && disks[source].path().join("t-0").exists());
     assert_eq!(request("t", 1 - source).await, 0);
     cluster.configure(ALL_BROKERS, KAFKA_RATE, "100000000").await;
-    until_directory(&cluster, 1, 1 - source, "replicas", 1).await;
+    until_moved_from(&disks, source).await;
     assert_eq!(consume(&cluster, "t").await, Vec::from_iter(0..16));
     cluster.stop().await;
 }
