@@ -212,6 +212,7 @@ async fn nothing_is_written_below_a_bind_mount_of_the_same_filesystem() {
     assert_eq!(names_in(&target), [""; 0]);
     let _mounted = mount();
     assert_eq!(topics_after_start(&mut nodes).await, ["t"]);
+    assert_eq!(shell(&nodes[0], r#""$0" topic consume t"#).await, "kept\n");
 }
 
 #[test]
