@@ -5,6 +5,7 @@
 //! A step is committed when the copy is renamed to `.swap`; after a crash, opening the log completes the truncation.
 //! Batches are never modified, so the log has the same records after a crash at any point.
 
+mod budget;
 mod cuts;
 
 use std::ops::ControlFlow;
@@ -24,7 +25,7 @@ use crate::log::segment::{Segment, swap};
 use crate::log::{Log, LogConfig, io};
 use cuts::Cut;
 
-pub(crate) use cuts::SplitBudget;
+pub(crate) use budget::SplitBudget;
 
 /// The split of one segment.
 #[derive(Debug)]

@@ -291,8 +291,19 @@ impl<E: Entry> Index<E> {
 
     /// All entries, those in memory included.
     pub(crate) fn all(&self) -> Result<Vec<E>, FileError> {
+        self.all_from(0)
+    }
+
+    /// The last of the leading entries that satisfy `before`, and all after those.
+    pub(crate) fn tail(&self, before: impl Fn(E) -> bool) -> Result<Vec<E>, FileError> {
+        self.all_from(self.partition_point(before)?.saturating_sub(1))
+    }
+
+    fn all_from(&self, first: u32) -> Result<Vec<E>, FileError> {
         let (written, pending) = self.pending().map(|(written, pending)| (written, pending.clone()))?;
-        Ok([self.read(0, written)?, pending].concat())
+        let mut entries = self.read(first.min(written), written.saturating_sub(first))?;
+        entries.extend(pending.into_iter().skip(first.saturating_sub(written) as usize));
+        Ok(entries)
     }
 
     fn get(&self, number: u32) -> Result<Option<E>, FileError> {

@@ -392,6 +392,40 @@ proptest! {
     }
 }
 
+proptest! {
+    /// The advice relies on the limit. One that is too high deletes records in vain, and one too low deletes too many.
+    #[test]
+    fn a_split_is_accepted_up_to_the_announced_limit_and_no_further(
+        value_bytes in proptest::collection::vec(prop_oneof![10_usize..100, 400_usize..1100], 2..30),
+        index_interval_bytes in prop_oneof![Just(0), Just(1000), Just(LogConfig::default().index_interval_bytes), Just(1 << 30)],
+        pieces in 1_u64..12,
+        is_short_of_inodes in any::<bool>(),
+        is_rolled in any::<bool>(),
+    ) {
+        let dir = in_memory();
+        let mut log = create(&dir, LogConfig { index_interval_bytes, ..LogConfig::default() });
+        let mut positions = Vec::new();
+        for bytes in value_bytes {
+            positions.push(log.reader().size_bytes());
+            append(&mut log, &[&"x".repeat(bytes)]);
+        }
+        let budget = if is_short_of_inodes {
+            SplitBudget { pieces_max: pieces, ..BUDGET }
+        } else {
+            SplitBudget { overhead_bytes: pieces * 3 * 4096, block_bytes: 4096, ..BUDGET }
+        };
+        let while_active = log.split_bytes_max(budget).unwrap();
+        super::compaction::settle(&mut log);
+        let limit = if is_rolled { log.split_bytes_max(budget).unwrap() } else { while_active };
+
+        for (offset, position) in (0..).zip(positions).skip(1) {
+            let moved_bytes = log.reader().size_bytes() - position;
+            let is_accepted = log.plan_split_behind_hole(Offset(0), Offset(offset)).prepare(budget, &RUN).unwrap();
+            prop_assert_eq!(is_accepted, moved_bytes <= limit, "{} bytes, with a limit of {}", moved_bytes, limit);
+        }
+    }
+}
+
 const fn room(bytes_max: u64) -> crate::log::StepRoom {
     crate::log::StepRoom { bytes_max, segment_bytes_max: bytes_max, growth_bytes_max: 0 }
 }

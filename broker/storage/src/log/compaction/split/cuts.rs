@@ -7,80 +7,17 @@ use std::sync::atomic::AtomicBool;
 use wire::ids::Offset;
 
 use super::Split;
-use crate::FileError;
+use super::budget::{FILES_PER_PIECE, SplitBudget};
 use crate::log::compaction::{CompactionError, bytes_before, for_each_batch_from};
+use crate::log::io;
 use crate::log::names::Kind;
 use crate::log::read::aborted;
 use crate::log::segment::Segment;
-use crate::log::segment::headers::{HeaderIter, LocatedHeader};
 use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
-use crate::log::{Log, io};
 
-/// The number of files in each new segment: the log file and two indexes. Each may waste part of a block.
-const FILES_PER_PIECE: u64 = 3;
 /// Limits the space that a split spends on large producer snapshots. Such a snapshot is written only if the records
 /// since the previous one are at least this many times its size.
 const BYTES_PER_SNAPSHOT_BYTE: u64 = 256;
-
-/// The number of segments in which a trim for a full disk is likely to end.
-const OLDEST_SEGMENTS: usize = 4;
-
-/// The limits of a split.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SplitBudget {
-    /// The maximum size of the records in each new segment.
-    pub(crate) piece_bytes: u64,
-    pub(crate) pieces_max: u64,
-    /// The maximum space that the new segments may use in addition to their records, for indexes, producer snapshots
-    /// and partly filled blocks.
-    pub(crate) overhead_bytes: u64,
-    /// The filesystem's unit of allocation.
-    pub(crate) block_bytes: u64,
-}
-
-impl SplitBudget {
-    /// The most record bytes that a split can move into new segments within this budget.
-    fn moved_bytes_max(&self) -> u64 {
-        let pieces = self.overhead_bytes / (FILES_PER_PIECE * self.block_bytes).max(1);
-        self.piece_bytes.saturating_mul(pieces.min(self.pieces_max))
-    }
-
-    fn file_bytes(&self, size_bytes: u64) -> u64 {
-        size_bytes.next_multiple_of(self.block_bytes.max(1))
-    }
-}
-
-impl Log {
-    /// The most record bytes that a split of one of the oldest segments can move. That is none if they have a batch
-    /// that does not fit into a step.
-    pub(crate) fn split_bytes_max(&self, budget: SplitBudget) -> Result<u64, FileError> {
-        if self.config.max_message_bytes as u64 > budget.piece_bytes {
-            let oldest: Vec<_> = self.shared.read().segments().take(OLDEST_SEGMENTS).cloned().collect();
-            for segment in oldest {
-                if has_batch_above(&segment, budget.piece_bytes)? {
-                    return Ok(0);
-                }
-            }
-        }
-        Ok(budget.moved_bytes_max())
-    }
-}
-
-/// Whether a batch has more than `size_bytes`. It reads only where the offset index has a gap of that size.
-fn has_batch_above(segment: &Segment, size_bytes: u64) -> Result<bool, FileError> {
-    let indexed = segment.offsets.all()?.into_iter().map(|entry| u64::from(entry.position));
-    let positions: Vec<u64> = [0].into_iter().chain(indexed).chain([segment.size_bytes()]).collect();
-    for (&from, &to) in positions.iter().zip(positions.iter().skip(1)) {
-        if to.saturating_sub(from) <= size_bytes {
-            continue;
-        }
-        let is_large = |found: LocatedHeader| found.header.size_bytes() as u64 > size_bytes;
-        if segment.log.with(|file| Ok(HeaderIter::new(file, from, to).map_while(Result::ok).any(is_large)))? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
 
 /// A split point: the offset and byte position at which a new segment starts.
 #[derive(Debug)]
