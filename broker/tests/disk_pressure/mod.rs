@@ -16,6 +16,7 @@ mod inodes;
 mod moves;
 pub(crate) mod remedies;
 mod removal;
+mod split_limits;
 pub(crate) mod support;
 mod throttle;
 mod watermarks;

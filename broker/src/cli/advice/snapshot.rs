@@ -105,7 +105,7 @@ impl<'a, 'b> Draft<'a, 'b> {
             let query = UsageQuery { splits, ..UsageQuery::default() };
             for found in broker.client.usage(&query).await?.into_iter().flatten() {
                 let replicas = snapshot.replicas.iter_mut().filter(|replica| replica.name() == found.name());
-                replicas.for_each(|replica| replica.positions.extend(&found.positions));
+                replicas.for_each(|replica| replica.add_splits(&found));
             }
             advised = advise_all(&snapshot);
         }

@@ -262,7 +262,7 @@ fn has_room_to_drop_damaged(replica: &ReplicaUsage) -> bool {
     let Some(bytes_max) = replica.split_bytes_max else { return true };
     replica.damage.iter().all(|damage| {
         let segment = replica.segments.iter().find(|segment| segment.next_offset > damage.first_offset);
-        segment.is_none_or(|segment| segment.size_bytes <= bytes_max)
+        damage.can_split.unwrap_or_else(|| segment.is_none_or(|segment| segment.size_bytes <= bytes_max))
     })
 }
 

@@ -108,8 +108,8 @@ fn least_split(replica: &ReplicaUsage, step: &Step<'_>, missing_bytes: u64) -> O
 }
 
 fn split_position_min(replica: &ReplicaUsage, segment: &SegmentUsage) -> u64 {
-    let beyond_limit =
-        replica.split_bytes_max.map_or(0, |bytes_max| segment.size_bytes.saturating_sub(bytes_max));
+    let limit = segment.kept_bytes_max.or(replica.split_bytes_max);
+    let beyond_limit = limit.map_or(0, |bytes_max| segment.size_bytes.saturating_sub(bytes_max));
     let worthwhile = segment.size_bytes.div_ceil(5).clamp(SMALL_SPLIT_BYTES_MIN, SPLIT_BYTES_MIN);
     worthwhile.max(segment.size_bytes.div_ceil(SPLIT_COPY_RATIO_MAX + 1)).max(beyond_limit)
 }

@@ -60,7 +60,7 @@ pub(crate) struct ReplicaUsage {
     pub(crate) segment_bytes: Option<u64>,
 }
 
-/// Asks for the first batch that starts at or after a byte position of its segment.
+/// Asks for the first batch that starts at or after a byte position of its segment, and at which that can be split.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SplitQuery {
     /// The partition's name, such as `orders-0`.
@@ -76,6 +76,9 @@ pub(crate) struct DamagedRange {
     pub(crate) first_offset: i64,
     pub(crate) end_offset: i64,
     pub(crate) is_unrepairable: bool,
+    /// Whether the broker has room to split the segment after the range. `None` from older brokers.
+    #[serde(default)]
+    pub(crate) can_split: Option<bool>,
 }
 
 /// The oldest open transaction of a replica.
@@ -102,6 +105,10 @@ pub(crate) struct SegmentUsage {
     /// Whether it waits for the next retention check of an online directory, whose need already allows for that.
     #[serde(default)]
     pub(crate) is_expired: bool,
+    /// The most bytes that a trim can leave in it and still free the others. A saturated directory reports it for the
+    /// segments whose positions were asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_bytes_max: Option<u64>,
 }
 
 /// The space that compaction would free.
@@ -170,6 +177,16 @@ impl ReplicaUsage {
         TopicPartition::new(&self.topic, self.partition)
     }
 
+    /// Adds what a later report has `found` out about split points.
+    pub(crate) fn add_splits(&mut self, found: &Self) {
+        self.positions.extend(&found.positions);
+        for measured in found.segments.iter().filter(|it| it.kept_bytes_max.is_some()) {
+            if let Some(own) = self.segments.iter_mut().find(|it| it.next_offset == measured.next_offset) {
+                own.kept_bytes_max = measured.kept_bytes_max;
+            }
+        }
+    }
+
     /// The log end offset. Unlike the high watermark, it is current on a follower that has not fetched since its start.
     pub(crate) fn end_offset(&self) -> i64 {
         self.segments.last().map_or(self.high_watermark, |segment| segment.next_offset)
@@ -194,7 +211,7 @@ impl ReplicaUsage {
             .sum()
     }
 
-    pub(super) fn is_detached(&self) -> bool {
+    pub(crate) fn is_detached(&self) -> bool {
         self.segments.iter().any(|segment| segment.is_removed)
     }
 

@@ -38,6 +38,8 @@ const INODES_MIN: u64 = 8;
 const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = 4;
+/// The most small files that a trim and the roll of its segment add.
+const TRIM_FILES: u64 = 8;
 
 /// The free space thresholds below which each `ReserveUse` is refused, in shares (eighths of the reserve).
 #[derive(Clone, Copy, Debug)]
@@ -265,15 +267,26 @@ impl LogDirectory {
 
     /// The limits for splitting a segment into smaller ones, given the current free space and inodes.
     pub(crate) fn split_budget(&self) -> SplitBudget {
+        self.split_budget_without(2 * INODES_MIN, 0)
+    }
+
+    /// The limits that a planned trim can count on. The trim and a roll write files before the split begins, and the
+    /// new segments must leave the inodes that the directory needs to come back online.
+    pub(crate) fn trim_budget(&self) -> SplitBudget {
+        self.split_budget_without(self.own_return_inodes().max(2 * INODES_MIN) + TRIM_FILES, TRIM_FILES)
+    }
+
+    fn split_budget_without(&self, inodes: u64, blocks: u64) -> SplitBudget {
         let space = self.refresh_space().unwrap_or_default();
-        let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(2 * INODES_MIN));
+        let spare_bytes = self.own_part(space.writable_bytes).saturating_sub(blocks * space.block_bytes);
+        let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(inodes));
         let pieces_max = spare_inodes.map_or(u64::MAX, |spare| (spare / SEGMENT_INODES).max(1));
         SplitBudget {
             // Make each new segment an eighth smaller than one step may write now. Free space shrinks during the
             // split, as each new segment adds index files, and the later segments must still fit.
             piece_bytes: self.step_record_bytes() / 8 * 7,
             pieces_max: if space.frees_on_truncation() { pieces_max } else { 1 },
-            overhead_bytes: self.levels().overhead_bytes(self.own_part(space.writable_bytes)),
+            overhead_bytes: self.levels().overhead_bytes(spare_bytes),
             block_bytes: space.block_bytes,
         }
     }

@@ -90,7 +90,28 @@ impl PartitionLog {
     /// When its directory is offline or stalled.
     pub async fn split_bytes_max(&self) -> Result<u64, PartitionError> {
         let directory = Arc::clone(&self.place().directory);
-        self.administer(move |log| log.split_bytes_max(directory.split_budget())).await
+        self.administer(move |_| Ok(directory.split_budget().moved_bytes_max())).await
+    }
+
+    /// The most record bytes that a trim can leave in the segment that has `offset`, if a saturated directory is to
+    /// free the others and come back online. Large batches and few inodes keep it below
+    /// [`split_bytes_max`](Self::split_bytes_max).
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled.
+    pub async fn kept_bytes_max(&self, offset: Offset) -> Result<u64, PartitionError> {
+        let directory = Arc::clone(&self.place().directory);
+        self.administer(move |log| log.movable_bytes(offset, directory.trim_budget())).await
+    }
+
+    /// Whether the directory has room to split a segment after its `damaged` offsets, as it must to drop them without
+    /// room for a copy.
+    ///
+    /// # Errors
+    /// When its directory is offline or stalled.
+    pub async fn can_split_behind(&self, damaged: Range<Offset>) -> Result<bool, PartitionError> {
+        let directory = Arc::clone(&self.place().directory);
+        self.administer(move |log| log.can_split_behind(&damaged, directory.split_budget())).await
     }
 
     /// The size of the batches that precede `offset` in its segment.

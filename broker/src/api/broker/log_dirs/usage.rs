@@ -1,8 +1,9 @@
 //! Measures the replicas of some topics, for `plimsoll log-dirs --advise`.
 
+mod splits;
+
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
-use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -157,23 +158,6 @@ async fn lag_start(log: &PartitionLog, replica: &ReplicaUsage) -> Offset {
     Offset(ends.take_while(|end| *end <= first_recent).last().unwrap_or(0))
 }
 
-/// Finds the first offset of a query whose batch starts at or after its position, and returns it with its position.
-async fn find_split(log: &PartitionLog, query: &SplitQuery) -> Option<(i64, u64)> {
-    let Range { start: mut low, end: mut high } = query.offsets;
-    let mut found = None;
-    while low < high {
-        let offset = low.midpoint(high - 1);
-        let position = log.position_of(Offset(offset)).await.ok()?;
-        if position >= query.position_min {
-            found = Some((offset, position));
-            high = offset;
-        } else {
-            low = offset + 1;
-        }
-    }
-    found
-}
-
 fn with_most_segments<'a>(logs: impl Iterator<Item = &'a PartitionLog>) -> Vec<String> {
     let mut counts = HashMap::<_, usize>::new();
     for log in logs.filter(|log| !log.topic_partition().topic.is_internal()) {
@@ -204,21 +188,6 @@ async fn measure(
     let config = log.config()?;
     let usage = log.usage().await.ok()?;
 
-    let key = name.to_string();
-    let mut offsets = query.more_offsets.get(&key).cloned().unwrap_or_default();
-    if let Some(offset) = query.offsets.get(&key) {
-        offsets.extend([*offset, log.high_watermark().0]);
-    }
-    offsets.sort_unstable();
-    offsets.dedup();
-    let mut positions = Vec::new();
-    for offset in offsets {
-        positions.extend(log.position_of(Offset(offset)).await.ok().map(|position| (offset, position)));
-    }
-    for split in query.splits.iter().filter(|split| split.partition == key) {
-        positions.extend(find_split(log, split).await);
-    }
-
     let expired_end = if directory.state == State::Online { log.expired_end().await.ok() } else { None };
     let segments = usage.segments.iter().map(|segment| SegmentUsage {
         next_offset: segment.offsets.end.0,
@@ -227,15 +196,17 @@ async fn measure(
         inodes: segment.inodes,
         is_removed: segment.is_removed,
         is_expired: expired_end.is_some_and(|end| segment.offsets.start < end),
+        kept_bytes_max: None,
     });
     let damage = log.damage().into_iter().map(|damage| DamagedRange {
         first_offset: damage.offsets.start.0,
         end_offset: damage.offsets.end.0,
         is_unrepairable: damage.is_unrepairable,
+        can_split: None,
     });
 
     let is_tiered = is_tiered(&broker.image(), &name.topic);
-    Some(ReplicaUsage {
+    let mut replica = ReplicaUsage {
         broker: broker.node_id.0,
         directory: directory.path.clone(),
         topic: name.topic.to_string(),
@@ -248,7 +219,7 @@ async fn measure(
         high_watermark: log.high_watermark().0,
         segments: segments.collect(),
         other_bytes: usage.other_bytes,
-        positions,
+        positions: Vec::new(),
         compaction: None,
         other_inodes: usage.other_inodes,
         split_bytes_max: log.split_bytes_max().await.ok(),
@@ -263,7 +234,9 @@ async fn measure(
             .filter(|it| it.copied_end().is_some())
             .map(|it| it.status().size_bytes),
         segment_bytes: Some(config.segment_bytes),
-    })
+    };
+    splits::measure(log, query, directory.state, &mut replica).await;
+    Some(replica)
 }
 
 /// Estimates the space that compaction would free. Reads the intact records below `end` and the last stable

@@ -118,7 +118,9 @@ impl Log {
             block_bytes: BLOCK_BYTES,
         };
         Ok(match self.worthwhile_trim(policy)? {
-            Some((segment, bytes)) if segment.size_bytes() - bytes <= self.split_bytes_max(budget)? => {
+            Some((segment, bytes))
+                if segment.size_bytes() - bytes <= self.movable_bytes(segment.base_offset, budget)? =>
+            {
                 bytes.saturating_sub(segment.shared_bytes()?)
             }
             _ => 0,

@@ -396,7 +396,7 @@ proptest! {
     /// The advice relies on the limit. One that is too high deletes records in vain, and one too low deletes too many.
     #[test]
     fn a_split_is_accepted_up_to_the_announced_limit_and_no_further(
-        value_bytes in proptest::collection::vec(prop_oneof![10_usize..100, 400_usize..1100], 2..30),
+        value_bytes in proptest::collection::vec(prop_oneof![10_usize..100, 400_usize..1200], 2..30),
         index_interval_bytes in prop_oneof![Just(0), Just(1000), Just(LogConfig::default().index_interval_bytes), Just(1 << 30)],
         pieces in 1_u64..12,
         is_short_of_inodes in any::<bool>(),
@@ -414,9 +414,9 @@ proptest! {
         } else {
             SplitBudget { overhead_bytes: pieces * 3 * 4096, block_bytes: 4096, ..BUDGET }
         };
-        let while_active = log.split_bytes_max(budget).unwrap();
+        let while_active = log.movable_bytes(Offset(0), budget).unwrap();
         super::compaction::settle(&mut log);
-        let limit = if is_rolled { log.split_bytes_max(budget).unwrap() } else { while_active };
+        let limit = if is_rolled { log.movable_bytes(Offset(0), budget).unwrap() } else { while_active };
 
         for (offset, position) in (0..).zip(positions).skip(1) {
             let moved_bytes = log.reader().size_bytes() - position;

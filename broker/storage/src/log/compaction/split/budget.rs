@@ -1,14 +1,17 @@
 //! The limits of a split, and how much of a log it can move within them.
 
+use std::ops::Range;
+
+use wire::ids::Offset;
+
 use crate::FileError;
 use crate::log::Log;
+use crate::log::read::segment_view::first_hole;
 use crate::log::segment::Segment;
-use crate::log::segment::headers::{HeaderIter, LocatedHeader};
+use crate::log::segment::headers::HeaderIter;
 
 /// The number of files in each new segment: the log file and two indexes. Each may waste part of a block.
 pub(super) const FILES_PER_PIECE: u64 = 3;
-/// The number of segments in which a trim for a full disk is likely to end.
-const OLDEST_SEGMENTS: usize = 4;
 /// Where the offset index has fewer entries than this for the size of one new segment, batch headers are read.
 const ENTRIES_PER_PIECE_MIN: u64 = 16;
 
@@ -31,90 +34,87 @@ impl SplitBudget {
     }
 
     /// The record bytes that a split can move within this budget, if its batches fill each new segment exactly.
-    pub(super) fn moved_bytes_max(&self) -> u64 {
+    pub(crate) fn moved_bytes_max(&self) -> u64 {
         self.piece_bytes.saturating_mul(self.piece_count())
     }
 
     pub(super) fn file_bytes(&self, size_bytes: u64) -> u64 {
         size_bytes.next_multiple_of(self.block_bytes.max(1))
     }
-
-    /// The record bytes that a split can move from the end of `segment`, given that it cannot divide a batch.
-    fn moved_bytes_of(&self, segment: &Segment) -> Result<u64, FileError> {
-        let size_bytes = segment.size_bytes();
-        // Any two adjacent pieces hold more than `piece_bytes` together.
-        if self.piece_count() <= 1 || size_bytes <= self.piece_bytes.saturating_mul(self.piece_count() / 2) {
-            return Ok(self.moved_bytes_max());
-        }
-
-        let from = size_bytes.saturating_sub(self.moved_bytes_max());
-        let mut positions = Vec::new();
-        for (start, end) in index_gaps(segment, from)? {
-            positions.push(start);
-            if end.saturating_sub(start) > self.piece_bytes / ENTRIES_PER_PIECE_MIN {
-                segment.log.with(|file| {
-                    let headers = HeaderIter::new(file, start, end).map_while(Result::ok);
-                    positions.extend(headers.map(|found| found.end()).filter(|position| *position >= from));
-                    Ok(())
-                })?;
-            }
-        }
-
-        let mut cut = size_bytes;
-        for _ in 0..self.piece_count() {
-            let first =
-                positions.partition_point(|position| *position < cut.saturating_sub(self.piece_bytes));
-            cut = positions.get(first).map_or(cut, |position| cut.min(*position));
-        }
-        Ok(if cut == 0 { self.moved_bytes_max() } else { size_bytes - cut })
-    }
 }
 
 impl Log {
-    /// The most record bytes that a split of one of the oldest segments, or of a damaged one, can move. That is none if
-    /// they have a batch that does not fit into a step.
-    pub(crate) fn split_bytes_max(&self, budget: SplitBudget) -> Result<u64, FileError> {
-        let damage = self.reader().damage();
-        let view = self.shared.read();
-        let damaged = damage.iter().map(|damage| view.segment_at(damage.offsets.start).0);
-        let mut segments: Vec<_> = view.segments().take(OLDEST_SEGMENTS).cloned().chain(damaged).collect();
-        drop(view);
-        segments.sort_by_key(|segment| segment.base_offset);
-        segments.dedup_by_key(|segment| segment.base_offset);
+    /// The record bytes that a split can move from the end of the segment that has `offset`. It divides no batch.
+    pub(crate) fn movable_bytes(&self, offset: Offset, budget: SplitBudget) -> Result<u64, FileError> {
+        let segment = self.shared.read().segment_at(offset).0;
+        self.movable_bytes_from(&segment, 0, budget)
+    }
 
-        let allows_larger_batches = self.config.max_message_bytes as u64 > budget.piece_bytes;
-        let mut bytes_max = budget.moved_bytes_max();
-        for segment in segments {
-            if allows_larger_batches && has_batch_above(&segment, budget.piece_bytes)? {
-                return Ok(0);
-            }
-            bytes_max = bytes_max.min(budget.moved_bytes_of(&segment)?);
+    /// The same, among the batches from the one at position `start`.
+    fn movable_bytes_from(
+        &self,
+        segment: &Segment,
+        start: u64,
+        budget: SplitBudget,
+    ) -> Result<u64, FileError> {
+        let size_bytes = segment.size_bytes();
+        // Any two adjacent pieces hold more than `piece_bytes` together.
+        if self.config.max_message_bytes as u64 <= budget.piece_bytes
+            && size_bytes <= budget.piece_bytes.saturating_mul(budget.piece_count() / 2)
+        {
+            return Ok(size_bytes.saturating_sub(start));
         }
-        Ok(bytes_max)
+
+        let from = size_bytes.saturating_sub(budget.moved_bytes_max()).max(start);
+        let positions = batch_positions(segment, start, from, budget.piece_bytes / ENTRIES_PER_PIECE_MIN)?;
+        let mut cut = size_bytes;
+        for _ in 0..budget.piece_count() {
+            let first =
+                positions.partition_point(|position| *position < cut.saturating_sub(budget.piece_bytes));
+            match positions.get(first) {
+                Some(position) if *position < cut => cut = *position,
+                _ => break,
+            }
+        }
+        Ok(size_bytes - cut)
+    }
+
+    /// Whether a split can move the batches that follow the `damaged` offsets in their segment.
+    pub(crate) fn can_split_behind(
+        &self,
+        damaged: &Range<Offset>,
+        budget: SplitBudget,
+    ) -> Result<bool, FileError> {
+        let Some((view, hole)) = first_hole(&self.shared, damaged)? else { return Ok(true) };
+        let moved_bytes = view.bounds.size_bytes.saturating_sub(hole.bytes.end);
+        Ok(moved_bytes <= self.movable_bytes_from(&view.segment, hole.bytes.end, budget)?)
     }
 }
 
-/// The byte ranges between the offset index's entries, from the one that holds the position `from`.
-fn index_gaps(segment: &Segment, from: u64) -> Result<Vec<(u64, u64)>, FileError> {
+/// Positions of a segment's batches, from about `from` on and about `gap_bytes` apart where the batches are smaller.
+/// The headers before the one at `start` may be damaged.
+fn batch_positions(segment: &Segment, start: u64, from: u64, gap_bytes: u64) -> Result<Vec<u64>, FileError> {
     let entries = segment.offsets.tail(|entry| u64::from(entry.position) <= from)?;
-    let mut starts: Vec<u64> = entries.iter().map(|entry| entry.position.into()).collect();
-    if starts.first().is_none_or(|first| *first > from) {
-        starts.insert(0, 0);
+    let mut indexed: Vec<_> = entries.iter().map(|entry| start.max(entry.position.into())).collect();
+    if indexed.first().is_none_or(|first| *first > from) {
+        indexed.insert(0, start);
     }
-    let ends = starts.iter().copied().skip(1).chain([segment.size_bytes()]);
-    Ok(starts.iter().copied().zip(ends).collect())
-}
+    indexed.push(segment.size_bytes());
 
-/// Whether a batch has more than `size_bytes`. It reads only where the offset index has a gap of that size.
-fn has_batch_above(segment: &Segment, size_bytes: u64) -> Result<bool, FileError> {
-    for (from, to) in index_gaps(segment, 0)? {
-        if to.saturating_sub(from) <= size_bytes {
+    let mut positions = Vec::new();
+    for (&first, &end) in indexed.iter().zip(indexed.iter().skip(1)) {
+        positions.push(first);
+        if end.saturating_sub(first) <= gap_bytes {
             continue;
         }
-        let is_large = |found: LocatedHeader| found.header.size_bytes() as u64 > size_bytes;
-        if segment.log.with(|file| Ok(HeaderIter::new(file, from, to).map_while(Result::ok).any(is_large)))? {
-            return Ok(true);
-        }
+        segment.log.with(|file| {
+            for found in HeaderIter::new(file, first, end).map_while(Result::ok) {
+                if positions.last().is_some_and(|last| found.end() > last + gap_bytes) {
+                    positions.push(found.position);
+                }
+            }
+            Ok(())
+        })?;
     }
-    Ok(false)
+    Ok(positions)
 }

@@ -1,0 +1,95 @@
+//! The advice for segments of which a saturated directory can move only a part.
+
+use std::os::unix::fs::FileExt as _;
+
+use serde_json::Value;
+
+use super::remedies::execute;
+use super::support::*;
+use crate::cluster::{Cluster, until};
+
+/// A split can then make about 40 segments of 344 kB.
+const BALLAST_BYTES: u64 = 3 * MIB / 2;
+/// Two such batches do not fit into one of those segments, so a split moves about 7 MB of them.
+const WASTEFUL_BYTES: usize = 180_000;
+/// Two of these do, so it moves about 14 MB.
+const FITTING_BYTES: usize = 170_000;
+
+async fn start_with_topic(configs: &[(&'static str, &'static str)]) -> Cluster {
+    let own = [("log.dir.ballast.bytes", BALLAST_BYTES), ("log.scrub.interval.ms", 500)];
+    let cluster = Cluster::start_with(1, |_| own.map(|(key, value)| (key, value.to_string())).into()).await;
+    cluster.create_topic_with("t", configs).await;
+    cluster
+}
+
+async fn produce(cluster: &Cluster, count: usize, bytes: usize) {
+    for _ in 0..count {
+        cluster.produce_until_accepted("t", "key", bytes).await;
+    }
+}
+
+/// Fills the disk, and runs only the advice's first option that promises enough, which must bring the directory back.
+async fn follow_first_option(cluster: Cluster) -> Value {
+    saturate(&cluster, 1, "t").await;
+    let directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
+    let is_enough = |option: &&Value| {
+        option["freed_bytes"].as_u64().unwrap() >= directory["needed_bytes"].as_u64().unwrap()
+    };
+    let option = directory["options"].as_array().unwrap().iter().find(is_enough).unwrap().clone();
+    println!("following {option}");
+    execute(option["command"].as_str().unwrap()).await;
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    cluster.stop().await;
+    option
+}
+
+fn lost_records(option: &Value) -> u64 {
+    option["loss"]["records"].as_u64().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_a_trim_allows_for_the_batches_of_a_later_segment() {
+    let cluster = start_with_topic(&[("segment.ms", "1")]).await;
+    for _ in 0..6 {
+        produce(&cluster, 1, 100).await;
+        tokio::time::sleep(std::time::Duration::from_millis(3)).await;
+    }
+    cluster.configure((2, "t"), "segment.ms", "3600000").await;
+    produce(&cluster, 100, WASTEFUL_BYTES).await;
+    assert!(lost_records(&follow_first_option(cluster).await) < 72);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_the_batches_of_another_segment_do_not_enlarge_a_trim() {
+    let cluster = start_with_topic(&[("segment.bytes", "17100000")]).await;
+    produce(&cluster, 100, FITTING_BYTES).await;
+    produce(&cluster, 60, WASTEFUL_BYTES).await;
+    assert!(lost_records(&follow_first_option(cluster).await) < 45);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_a_trim_leaves_the_inodes_for_a_roll_and_for_the_return() {
+    let cluster = start_with_topic(&[]).await;
+    produce(&cluster, 100, FITTING_BYTES).await;
+    leave_free_inodes(disk(&cluster, 1), 110);
+    assert!(lost_records(&follow_first_option(cluster).await) < 75);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_dropping_damage_is_offered_only_if_the_records_after_it_can_move() {
+    for (damaged, is_offered) in [(5, false), (60, true)] {
+        let cluster = start_with_topic(&[("cleanup.policy", "compact")]).await;
+        produce(&cluster, 70, WASTEFUL_BYTES).await;
+        let segment = std::fs::File::options().write(true).open(&segments(disk(&cluster, 1).path(), "t")[0]);
+        segment.unwrap().write_all_at(b"?", damaged * WASTEFUL_BYTES as u64 + 50_000).unwrap();
+        until("the damage is unrepairable", async || {
+            json(cluster.address(1), &[]).await["damaged"][0]["state"] == "unrepairable"
+        })
+        .await;
+        assert_eq!(follow_first_option(cluster).await["risk"] == "damaged_records", is_offered);
+    }
+}
