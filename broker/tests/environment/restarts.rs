@@ -53,6 +53,8 @@ async fn a_follower_does_not_stay_connected_to_the_wrong_broker() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sighup_shuts_a_node_down_cleanly() {
+    // Under `nohup`, the node would inherit that SIGHUP is ignored. It inherits no handler.
+    let _handler = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let [mut node] = started([BOTH], &[]).await;
     node.stop(Signal::HUP).await;
     assert!(node.data().join(".kafka_cleanshutdown").exists());
