@@ -22,6 +22,16 @@ async fn start_with_topic(configs: &[(&'static str, &'static str)]) -> Cluster {
     cluster
 }
 
+async fn start_with_small_segments(count: usize) -> Cluster {
+    let cluster = start_with_topic(&[("segment.ms", "1")]).await;
+    for _ in 0..count {
+        produce(&cluster, 1, 100).await;
+        tokio::time::sleep(std::time::Duration::from_millis(3)).await;
+    }
+    cluster.configure((2, "t"), "segment.ms", "3600000").await;
+    cluster
+}
+
 async fn produce(cluster: &Cluster, count: usize, bytes: usize) {
     for _ in 0..count {
         cluster.produce_until_accepted("t", "key", bytes).await;
@@ -50,12 +60,7 @@ fn lost_records(option: &Value) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn long_a_trim_allows_for_the_batches_of_a_later_segment() {
-    let cluster = start_with_topic(&[("segment.ms", "1")]).await;
-    for _ in 0..6 {
-        produce(&cluster, 1, 100).await;
-        tokio::time::sleep(std::time::Duration::from_millis(3)).await;
-    }
-    cluster.configure((2, "t"), "segment.ms", "3600000").await;
+    let cluster = start_with_small_segments(6).await;
     produce(&cluster, 100, WASTEFUL_BYTES).await;
     assert!(lost_records(&follow_first_option(cluster).await) < 72);
 }
@@ -80,10 +85,22 @@ async fn long_a_trim_leaves_the_inodes_for_a_roll_and_for_the_return() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn long_dropping_damage_is_offered_only_if_the_records_after_it_can_move() {
-    for (damaged, is_offered) in [(5, false), (60, true)] {
+async fn long_a_trim_counts_the_inodes_of_the_segments_that_it_deletes() {
+    let cluster = start_with_small_segments(30).await;
+    produce(&cluster, 70, FITTING_BYTES).await;
+    leave_free_inodes(disk(&cluster, 1), 50);
+    assert!(lost_records(&follow_first_option(cluster).await) < 75);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_dropping_damage_is_offered_only_if_its_split_and_the_compaction_fit() {
+    for (records, keys, damaged, is_offered) in [(70, 1, 5, false), (70, 1, 60, true), (130, 95, 120, false)]
+    {
         let cluster = start_with_topic(&[("cleanup.policy", "compact")]).await;
-        produce(&cluster, 70, WASTEFUL_BYTES).await;
+        for offset in 0..records {
+            cluster.produce_until_accepted("t", &(offset % keys).to_string(), WASTEFUL_BYTES).await;
+        }
         let segment = std::fs::File::options().write(true).open(&segments(disk(&cluster, 1).path(), "t")[0]);
         segment.unwrap().write_all_at(b"?", damaged * WASTEFUL_BYTES as u64 + 50_000).unwrap();
         until("the damage is unrepairable", async || {

@@ -246,23 +246,31 @@ pub(crate) const fn middle(log: &Range<i64>) -> i64 {
     log.start + (log.end - log.start) / 2
 }
 
-/// Whether a saturated directory can copy what compaction keeps of any segment, if each has an equal part of the gain.
+/// Whether a saturated directory can copy what compaction keeps of any segment.
 fn has_room_to_compact(replica: &ReplicaUsage) -> bool {
+    let sizes = replica.segments.iter().map(|segment| segment.size_bytes).filter(|bytes| *bytes > 0);
+    sizes.min().is_none_or(|bytes| has_room_to_compact_segment(replica, bytes))
+}
+
+/// The same for one segment, if each has an equal part of the gain.
+fn has_room_to_compact_segment(replica: &ReplicaUsage, size_bytes: u64) -> bool {
     // A limit of 0 says only that no segment can be split.
     let (Some(bytes_max @ 1..), Some(gain)) = (replica.split_bytes_max, replica.compaction) else {
         return true;
     };
     let kept_part = 1.0 - gain.bytes as f64 / replica.size_bytes().max(1) as f64;
-    let sizes = replica.segments.iter().map(|segment| segment.size_bytes).filter(|bytes| *bytes > 0);
-    sizes.min().is_none_or(|bytes| bytes as f64 * kept_part <= bytes_max as f64)
+    size_bytes as f64 * kept_part <= bytes_max as f64
 }
 
-/// Whether the broker can split each damaged segment, as it must to change it without room for a copy.
+/// Whether the broker can split each damaged segment, as it must to change it without room for a copy, and can then
+/// compact it.
 fn has_room_to_drop_damaged(replica: &ReplicaUsage) -> bool {
     let Some(bytes_max) = replica.split_bytes_max else { return true };
     replica.damage.iter().all(|damage| {
         let segment = replica.segments.iter().find(|segment| segment.next_offset > damage.first_offset);
-        damage.can_split.unwrap_or_else(|| segment.is_none_or(|segment| segment.size_bytes <= bytes_max))
+        let size_bytes = segment.map_or(0, |segment| segment.size_bytes);
+        damage.can_split.unwrap_or(size_bytes <= bytes_max)
+            && has_room_to_compact_segment(replica, size_bytes)
     })
 }
 

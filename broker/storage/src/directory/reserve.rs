@@ -38,6 +38,8 @@ const INODES_MIN: u64 = 8;
 const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = 4;
+/// Those of a segment without a snapshot.
+const SEGMENT_INODES_MIN: u64 = 3;
 /// The most small files that a trim and the roll of its segment add.
 const TRIM_FILES: u64 = 8;
 
@@ -267,19 +269,23 @@ impl LogDirectory {
 
     /// The limits for splitting a segment into smaller ones, given the current free space and inodes.
     pub(crate) fn split_budget(&self) -> SplitBudget {
-        self.split_budget_without(2 * INODES_MIN, 0)
+        self.split_budget_after(0, 2 * INODES_MIN, 0)
     }
 
-    /// The limits that a planned trim can count on. The trim and a roll write files before the split begins, and the
-    /// new segments must leave the inodes that the directory needs to come back online.
-    pub(crate) fn trim_budget(&self) -> SplitBudget {
-        self.split_budget_without(self.own_return_inodes().max(2 * INODES_MIN) + TRIM_FILES, TRIM_FILES)
+    /// The limits for the split at the end of a planned trim, which first deletes `deleted_segments` and writes a few
+    /// files. The new segments must leave the inodes that the directory needs to come back online.
+    pub(crate) fn trim_budget(&self, deleted_segments: u64) -> SplitBudget {
+        // The split ends by deleting its source.
+        let return_inodes = self.own_return_inodes().saturating_sub(SEGMENT_INODES_MIN);
+        let kept_inodes = return_inodes.max(2 * INODES_MIN) + TRIM_FILES;
+        self.split_budget_after(deleted_segments * SEGMENT_INODES_MIN, kept_inodes, TRIM_FILES)
     }
 
-    fn split_budget_without(&self, inodes: u64, blocks: u64) -> SplitBudget {
+    fn split_budget_after(&self, freed_inodes: u64, kept_inodes: u64, kept_blocks: u64) -> SplitBudget {
         let space = self.refresh_space().unwrap_or_default();
-        let spare_bytes = self.own_part(space.writable_bytes).saturating_sub(blocks * space.block_bytes);
-        let spare_inodes = space.free_inodes.map(|free| self.own_part(free).saturating_sub(inodes));
+        let spare_bytes = self.own_part(space.writable_bytes).saturating_sub(kept_blocks * space.block_bytes);
+        let free_inodes = space.free_inodes.map(|free| self.own_part(free.saturating_add(freed_inodes)));
+        let spare_inodes = free_inodes.map(|free| free.saturating_sub(kept_inodes));
         let pieces_max = spare_inodes.map_or(u64::MAX, |spare| (spare / SEGMENT_INODES).max(1));
         SplitBudget {
             // Make each new segment an eighth smaller than one step may write now. Free space shrinks during the

@@ -101,7 +101,10 @@ impl PartitionLog {
     /// When its directory is offline or stalled.
     pub async fn kept_bytes_max(&self, offset: Offset) -> Result<u64, PartitionError> {
         let directory = Arc::clone(&self.place().directory);
-        self.administer(move |log| log.movable_bytes(offset, directory.trim_budget())).await
+        self.administer(move |log| {
+            log.movable_bytes(offset, directory.trim_budget(log.segments_before(offset)))
+        })
+        .await
     }
 
     /// Whether the directory has room to split a segment after its `damaged` offsets, as it must to drop them without

@@ -44,6 +44,11 @@ impl SplitBudget {
 }
 
 impl Log {
+    /// The number of segments before the one that has `offset`.
+    pub(crate) fn segments_before(&self, offset: Offset) -> u64 {
+        self.shared.read().segments().skip(1).take_while(|next| next.base_offset <= offset).count() as u64
+    }
+
     /// The record bytes that a split can move from the end of the segment that has `offset`. It divides no batch.
     pub(crate) fn movable_bytes(&self, offset: Offset, budget: SplitBudget) -> Result<u64, FileError> {
         let segment = self.shared.read().segment_at(offset).0;
@@ -58,7 +63,8 @@ impl Log {
         budget: SplitBudget,
     ) -> Result<u64, FileError> {
         let size_bytes = segment.size_bytes();
-        // Any two adjacent pieces hold more than `piece_bytes` together.
+        // Any two adjacent pieces hold more than `piece_bytes` together. To spare most logs all reads, this assumes that
+        // `max.message.bytes` was never above the size of a piece.
         if self.config.max_message_bytes as u64 <= budget.piece_bytes
             && size_bytes <= budget.piece_bytes.saturating_mul(budget.piece_count() / 2)
         {
