@@ -277,8 +277,14 @@ fn a_disk_that_lies_about_syncs_keeps_nothing() {
 #[test]
 fn deleted_temporary_files_are_no_longer_tracked() {
     let disk = disk();
-    let open_files = || std::fs::read_dir("/proc/self/fd").unwrap().count();
+    // Under `cargo test`, other tests open files in this process too.
+    let open_files = || {
+        let paths =
+            std::fs::read_dir("/proc/self/fd").unwrap().flatten().flat_map(|it| it.path().read_link());
+        paths.filter(|path| path.starts_with(disk.path().parent().unwrap())).count()
+    };
     let before = open_files();
+    assert!(before > 0, "the backing directory is open");
     for number in 0..1000 {
         let path = disk.path().join(number.to_string());
         std::fs::write(&path, "temporary").unwrap();
