@@ -76,7 +76,7 @@ pub(crate) struct DamagedRange {
     pub(crate) first_offset: i64,
     pub(crate) end_offset: i64,
     pub(crate) is_unrepairable: bool,
-    /// Whether the broker has room to split the segment after the range. `None` from older brokers.
+    /// Whether the broker has room to split the segment after the range, if it has checked that.
     #[serde(default)]
     pub(crate) can_split: Option<bool>,
 }

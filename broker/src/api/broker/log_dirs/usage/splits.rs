@@ -37,7 +37,8 @@ pub(super) async fn measure(
             .extend(find(log, split.offsets.clone(), split.position_min.max(position_min)).await);
     }
 
-    if !replica.is_detached() {
+    // This reads each damaged range while appends wait, and matters only beside an estimate of compaction.
+    if replica.compacts && query.estimate_in.contains(&replica.directory) && !replica.is_detached() {
         for damage in &mut replica.damage {
             let offsets = Offset(damage.first_offset)..Offset(damage.end_offset);
             damage.can_split = log.can_split_behind(offsets).await.ok();
