@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use storage::{DirectoryStatus, Inodes, LogManager, PartitionLog, PendingDeletions, State};
+use storage::{DirectoryStatus, LogManager, PartitionLog, PendingDeletions, State};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
@@ -24,9 +24,7 @@ impl Pressure {
         let statuses = self.logs.directories();
         for directory in report.directories.iter().filter(|it| it.is_saturated && !it.has_room_to_return) {
             let Some(status) = statuses.iter().find(|it| it.id == Some(directory.id)) else { continue };
-            let bytes = missing_bytes(&self.logs, directory.id, status);
-            let inodes = self.logs.inodes(directory.id).as_ref().map_or(0, missing_inodes);
-            wanted.insert(directory.id, Freed { bytes, inodes });
+            wanted.insert(directory.id, missing(&self.logs, directory.id, status));
         }
 
         let deadline = tokio::time::Instant::now() + MEASURE_TIMEOUT;
@@ -106,7 +104,8 @@ impl Pressure {
 
         let (needed_bytes, needed_inodes) = match (last.is_saturated, status.state == State::Saturated) {
             (_, true) => {
-                (missing_bytes(&self.logs, last.id, &status), inodes.as_ref().map_or(0, missing_inodes))
+                let missing = missing(&self.logs, last.id, &status);
+                (missing.bytes, missing.inodes)
             }
             (true, false) => (0, 0),
             (false, false) => {
@@ -137,16 +136,14 @@ impl Pressure {
     }
 }
 
-/// The number of inodes that must be freed before a saturated directory can come back online.
-pub(super) const fn missing_inodes(inodes: &Inodes) -> u64 {
-    inodes.needed_to_return.saturating_sub(inodes.free.saturating_add(inodes.ballast))
-}
-
-/// The number of bytes that must be freed before a saturated directory can come back online.
-pub(super) fn missing_bytes(logs: &LogManager, id: DirectoryId, status: &DirectoryStatus) -> u64 {
-    // Count the ballast file (reserved disk space) as free space, because a directory that is coming back online has
-    // already used part of its free space to recreate that file.
-    logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes))
+/// What must be freed before a saturated directory can come back online.
+pub(super) fn missing(logs: &LogManager, id: DirectoryId, status: &DirectoryStatus) -> Freed {
+    let inodes = logs.inodes(id).map_or(0, |it| it.needed_to_return.saturating_sub(it.free));
+    // A ballast that is not released yet will be free space.
+    let bytes =
+        logs.return_bytes(id).saturating_sub(status.usable_bytes.saturating_add(status.ballast_bytes));
+    // A return uses up the space that it has found.
+    if logs.is_online_or_returning(id) { Freed::default() } else { Freed { bytes, inodes } }
 }
 
 /// Returns whether deleting the logs of all non-internal topics could free `wanted` for a directory. The logs of the

@@ -9,7 +9,8 @@ use storage::{DirectoryStatus, LogManager, State, Steering};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
-use super::deletable::{missing_bytes, missing_inodes};
+use super::advice::usage::Freed;
+use super::deletable::missing;
 use super::inodes::InodeHistory;
 use super::report::DirectoryPressure;
 use super::trend::{TopicBytes, Trend, Usage};
@@ -116,9 +117,7 @@ impl History {
 
         let exit_bytes = if level >= Level::High { watermarks.exit_bytes(Level::High) } else { 0 };
         let wanted_bytes = if is_saturated { exit_bytes + logs.return_bytes(id) } else { exit_bytes };
-        let has_room_to_return = is_saturated
-            && missing_bytes(logs, id, &status) == 0
-            && logs.inodes(id).is_none_or(|it| missing_inodes(&it) == 0);
+        let has_room_to_return = is_saturated && missing(logs, id, &status) == Freed::default();
 
         let directory = DirectoryPressure {
             path: status.path,

@@ -133,3 +133,21 @@ async fn a_full_directory_that_fails_is_not_freed() {
     shell.fails("plimsoll free --up-to oldest-records --yes", "it is offline now").await;
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_needs_nothing_while_it_writes_its_ballast() {
+    let cluster = Cluster::start_with(1, |_| vec![("log.dir.ballast.bytes", (40 * MIB).to_string())]).await;
+    write(&cluster, "t", &[1], 1).await;
+    saturate(&cluster, 1, "t").await;
+    let disk = disk(&cluster, 1);
+    let slow = Rule::new("slow", Effect::DelayMs(1000)).on([Operation::Write]).at(".plimsoll_ballast");
+    disk.faults().add(slow).unwrap();
+    leave_free(disk, 50 * MIB + MIB / 4);
+    until("a part is written", async || disk.status().unwrap().mount.free_bytes < 50 * MIB - MIB / 2).await;
+
+    let directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
+    assert!(directory["state"] == "saturated" && directory["needed_bytes"] == 0, "{directory}");
+    disk.faults().clear();
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    cluster.stop().await;
+}

@@ -137,6 +137,7 @@ impl LogDirectory {
             return false;
         }
 
+        self.is_returning.store(true, Ordering::Release);
         self.is_release_due.store(false, Ordering::Release);
         // A ballast that has no room for its scaled size begins at the configured one.
         let has_ample_room = own.writable_bytes >= self.return_room_within(None).bytes;
@@ -174,6 +175,7 @@ impl LogDirectory {
         }
         drop(changing);
         self.release_ballast();
+        self.is_returning.store(false, Ordering::Release);
         self.state() == State::Online
     }
 }

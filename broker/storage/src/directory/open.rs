@@ -114,6 +114,7 @@ impl LogDirectory {
             is_impaired: AtomicBool::new(state != State::Online),
             is_closing: AtomicBool::new(false),
             is_return_held: AtomicBool::new(false),
+            is_returning: AtomicBool::new(false),
             has_timed_flush: AtomicBool::new(false),
             space: Mutex::default(),
             sharing: Sharing::of(path),

@@ -275,9 +275,8 @@ impl LogDirectory {
     /// The limits for the split at the end of a planned trim, which first deletes `deleted_segments` and writes a few
     /// files. The new segments must leave the inodes that the directory needs to come back online.
     pub(crate) fn trim_budget(&self, deleted_segments: u64) -> SplitBudget {
-        // The split ends by deleting its source.
-        let return_inodes = self.own_return_inodes().saturating_sub(SEGMENT_INODES_MIN);
-        let kept_inodes = return_inodes.max(2 * INODES_MIN) + TRIM_FILES;
+        // The source's inodes, which the split frees at its end, are left for a new directory's first checkpoints.
+        let kept_inodes = self.own_return_inodes().max(2 * INODES_MIN) + TRIM_FILES;
         self.split_budget_after(deleted_segments * SEGMENT_INODES_MIN, kept_inodes, TRIM_FILES)
     }
 
