@@ -20,6 +20,7 @@ mod mappings;
 mod power_loss;
 mod real_programs;
 mod refused_writes;
+mod replacing_rename;
 mod semantics;
 mod sweep;
 mod threads_at_the_limit;

@@ -36,7 +36,7 @@ struct Lifecycle {
 
 impl Lifecycle {
     fn is_awaiting_release(&self) -> bool {
-        self.unlinked && self.opens > 0 && self.closing >= self.opens
+        self.unlinked && !self.freed && self.opens > 0 && self.closing >= self.opens
     }
 
     /// Marks an unused inode as freed, and returns whether the caller must free it. Keep the lock between updating

@@ -80,8 +80,11 @@ impl Volume {
     pub fn open_file(&self, id: InodeId, flags: i32) -> Result<HandleId> {
         let inode = self.inode(id)?;
         let file = reopen(&*inode.descriptor(&self.backing)?, open_flags(flags))?;
-        if !self.accounts.opened(id, &inode.account) {
-            return Err(Errno::NOENT);
+        // A rename or unlink may have freed the inode since the kernel looked it up. It can still be read, but writes
+        // could not be charged. `ESTALE` makes the kernel look the name up again.
+        let is_read_only = flags & (libc::O_ACCMODE | libc::O_TRUNC) == libc::O_RDONLY;
+        if !self.accounts.opened(id, &inode.account) && !is_read_only {
+            return Err(Errno::STALE);
         }
         Ok(self.handles.insert(Handle { inode, file, synchronous: synchronous(flags) }))
     }
