@@ -38,7 +38,15 @@ pub(super) struct BrokerState<'a> {
 
 impl<'a> BrokerState<'a> {
     pub(super) async fn read(client: BrokerClient<'a>) -> anyhow::Result<Self> {
-        Ok(Self { report: client.report().await?, pressure: client.shortages().await?, client })
+        let earlier = client.report().await?;
+        let mut pressure = client.shortages().await?;
+        let report = client.report().await?;
+        // A directory that has filled meanwhile would appear online, with its released ballast as free space.
+        if earlier.directories.iter().zip(&report.directories).any(|(before, now)| before.state != now.state)
+        {
+            pressure = client.shortages().await?;
+        }
+        Ok(Self { client, report, pressure })
     }
 
     pub(super) fn pressure_of(&self, directory: &Directory) -> Option<&DirectoryPressure> {
