@@ -15,19 +15,20 @@ const WASTEFUL_BYTES: usize = 180_000;
 /// Two of these do, so it moves about 14 MB.
 const FITTING_BYTES: usize = 170_000;
 
-async fn start_with_topic(configs: &[(&'static str, &'static str)]) -> Cluster {
+async fn start_with_small_ballast() -> Cluster {
     let own = [("log.dir.ballast.bytes", BALLAST_BYTES), ("log.scrub.interval.ms", 500)];
-    let cluster = Cluster::start_with(1, |_| own.map(|(key, value)| (key, value.to_string())).into()).await;
+    Cluster::start_with(1, |_| own.map(|(key, value)| (key, value.to_string())).into()).await
+}
+
+async fn start_with_topic(configs: &[(&'static str, &'static str)]) -> Cluster {
+    let cluster = start_with_small_ballast().await;
     cluster.create_topic_with("t", configs).await;
     cluster
 }
 
 async fn start_with_small_segments(count: usize) -> Cluster {
-    let cluster = start_with_topic(&[("segment.ms", "1")]).await;
-    for _ in 0..count {
-        produce(&cluster, 1, 100).await;
-        tokio::time::sleep(std::time::Duration::from_millis(3)).await;
-    }
+    let cluster = start_with_small_ballast().await;
+    write_small_segments(&cluster, "t", count).await;
     cluster.configure((2, "t"), "segment.ms", "3600000").await;
     cluster
 }
