@@ -2,7 +2,6 @@
 //! lose only the records that the advice predicted. `ADVICE_SEED` replays one seed.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::FileExt as _;
 
 use quotafs::QuotaDir;
 use rand::rngs::SmallRng;
@@ -21,8 +20,8 @@ const BALLAST_BYTES: u64 = MIB;
 const RETURN_BYTES: u64 = BALLAST_BYTES + 4 * MIB;
 const RETURN_INODES: u64 = 96;
 const COMPACTED_KEYS: i64 = 3;
-/// The record value size. A record must fit into one step of a segment split.
-const VALUE_BYTES: usize = 100_000;
+/// One step of a split takes two records of the first size, one of the second, and none of the third.
+const VALUE_BYTES: [usize; 3] = [100_000, 120_000, 250_000];
 
 #[derive(Debug, Default)]
 struct Topic {
@@ -40,7 +39,7 @@ struct Topic {
     is_deleted: bool,
 }
 
-async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String) -> Topic {
+async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String, value_bytes: usize) -> Topic {
     let is_compacted = random.random_bool(0.5);
     let configs = [
         ("cleanup.policy", if is_compacted { "compact" } else { "delete" }),
@@ -52,7 +51,7 @@ async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String) -> 
     let records = random.random_range(60..90);
     for offset in 0..records {
         let key = if is_compacted { offset % COMPACTED_KEYS } else { offset };
-        cluster.produce_until_accepted(&name, &key.to_string(), VALUE_BYTES).await;
+        cluster.produce_until_accepted(&name, &key.to_string(), value_bytes).await;
     }
 
     let committed = random.random_bool(0.6).then(|| random.random_range(0..=records));
@@ -61,20 +60,12 @@ async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String) -> 
     }
     let damaged = random.random_bool(0.4).then(|| random.random_range(0..8));
     if let Some(offset) = damaged {
-        let first =
-            std::fs::File::options().write(true).open(&segments(disk(cluster, 1).path(), &name)[0]).unwrap();
-        first.write_all_at(b"?", offset as u64 * VALUE_BYTES as u64 + 50_000).unwrap();
-        until("the damage is unrepairable", async || {
-            let report = json(cluster.address(1), &[]).await;
-            let is_it = |it: &Value| it["partition"] == format!("{name}-0") && it["state"] == "unrepairable";
-            report["damaged"].as_array().unwrap().iter().any(is_it)
-        })
-        .await;
+        damage_first_segment(cluster, &name, offset as u64 * value_bytes as u64 + 50_000).await;
     }
     Topic { name, records, is_compacted, committed, damaged, ..Topic::default() }
 }
 
-async fn reach_full_state(random: &mut SmallRng) -> (Cluster, Vec<Topic>) {
+async fn reach_full_state(random: &mut SmallRng, value_bytes: usize) -> (Cluster, Vec<Topic>) {
     let builder = QuotaDir::builder().quota(512 * MIB);
     let builder = if random.random_bool(0.5) { builder.copy_on_write() } else { builder };
     let own = [("log.scrub.interval.ms", 500), ("log.dir.ballast.bytes", BALLAST_BYTES)];
@@ -82,7 +73,7 @@ async fn reach_full_state(random: &mut SmallRng) -> (Cluster, Vec<Topic>) {
     let mut cluster = Cluster::start_on(builder.build().unwrap(), settings).await;
     let mut topics = Vec::new();
     for number in 0..random.random_range(1..=3) {
-        topics.push(write_topic(&cluster, random, format!("t{number}")).await);
+        topics.push(write_topic(&cluster, random, format!("t{number}"), value_bytes).await);
     }
     if random.random_bool(0.3) {
         cluster.configure(ALL_BROKERS, "movements.held", "return").await;
@@ -98,6 +89,9 @@ async fn reach_full_state(random: &mut SmallRng) -> (Cluster, Vec<Topic>) {
     if random.random_bool(0.3) {
         cluster.stop_member(1).await;
         cluster.start_member(1).await;
+    }
+    if random.random_bool(0.5) {
+        cluster.configure((2, "t0"), "max.message.bytes", "1000").await;
     }
     (cluster, topics)
 }
@@ -171,7 +165,8 @@ async fn assert_losses_were_announced(cluster: &Cluster, topic: &Topic) {
 }
 
 async fn check(seed: u64) {
-    let (cluster, mut topics) = reach_full_state(&mut SmallRng::seed_from_u64(seed)).await;
+    let value_bytes = VALUE_BYTES[(seed + 1) as usize % VALUE_BYTES.len()];
+    let (cluster, mut topics) = reach_full_state(&mut SmallRng::seed_from_u64(seed), value_bytes).await;
     println!("seed {seed}: {topics:?}");
     let mut last = Value::Null;
     while let Some(option) = next_option(&cluster, &last).await {

@@ -1,12 +1,10 @@
 //! The advice for segments of which a saturated directory can move only a part.
 
-use std::os::unix::fs::FileExt as _;
-
 use serde_json::Value;
 
 use super::remedies::execute;
 use super::support::*;
-use crate::cluster::{Cluster, until};
+use crate::cluster::Cluster;
 
 /// A split can then make about 40 segments of 344 kB.
 const BALLAST_BYTES: u64 = 3 * MIB / 2;
@@ -16,7 +14,12 @@ const WASTEFUL_BYTES: usize = 180_000;
 const FITTING_BYTES: usize = 170_000;
 
 async fn start_with_small_ballast() -> Cluster {
-    let own = [("log.dir.ballast.bytes", BALLAST_BYTES), ("log.scrub.interval.ms", 500)];
+    let own = [
+        ("log.dir.ballast.bytes", BALLAST_BYTES),
+        ("log.scrub.interval.ms", 500),
+        ("offsets.topic.replication.factor", 1),
+        ("offsets.topic.num.partitions", 1),
+    ];
     Cluster::start_with(1, |_| own.map(|(key, value)| (key, value.to_string())).into()).await
 }
 
@@ -42,6 +45,8 @@ async fn produce(cluster: &Cluster, count: usize, bytes: usize) {
 /// Fills the disk, and runs only the advice's first option that promises enough, which must bring the directory back.
 async fn follow_first_option(cluster: Cluster) -> Value {
     saturate(&cluster, 1, "t").await;
+    // This setting tells nothing about the batches that were written earlier.
+    cluster.configure((2, "t"), "max.message.bytes", "1000").await;
     let directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
     let is_enough = |option: &&Value| {
         option["freed_bytes"].as_u64().unwrap() >= directory["needed_bytes"].as_u64().unwrap()
@@ -64,6 +69,15 @@ async fn long_a_trim_allows_for_the_batches_of_a_later_segment() {
     let cluster = start_with_small_segments(6).await;
     produce(&cluster, 100, WASTEFUL_BYTES).await;
     assert!(lost_records(&follow_first_option(cluster).await) < 72);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_a_segment_with_batches_above_a_step_is_not_trimmed_in_part() {
+    let cluster = start_with_topic(&[]).await;
+    produce(&cluster, 16, 400_000).await;
+    commit(&cluster, "group", "t", 15).await;
+    assert_eq!(lost_records(&follow_first_option(cluster).await), 16);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -102,12 +116,7 @@ async fn long_dropping_damage_is_offered_only_if_its_split_and_the_compaction_fi
         for offset in 0..records {
             cluster.produce_until_accepted("t", &(offset % keys).to_string(), WASTEFUL_BYTES).await;
         }
-        let segment = std::fs::File::options().write(true).open(&segments(disk(&cluster, 1).path(), "t")[0]);
-        segment.unwrap().write_all_at(b"?", damaged * WASTEFUL_BYTES as u64 + 50_000).unwrap();
-        until("the damage is unrepairable", async || {
-            json(cluster.address(1), &[]).await["damaged"][0]["state"] == "unrepairable"
-        })
-        .await;
+        damage_first_segment(&cluster, "t", damaged * WASTEFUL_BYTES as u64 + 50_000).await;
         assert_eq!(follow_first_option(cluster).await["risk"] == "damaged_records", is_offered);
     }
 }

@@ -1,5 +1,6 @@
 //! Settings, commands and clients that these tests share.
 
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
@@ -216,4 +217,16 @@ pub(crate) async fn use_up_inodes(cluster: &Cluster, topic: &str) {
     tokio::time::sleep(std::time::Duration::from_millis(3)).await;
     cluster.produce(topic, "refused", 100).await.unwrap_err();
     until_directory(cluster, 1, 0, "state", "saturated").await;
+}
+
+/// Changes a byte in the first segment of a topic's only replica, and waits until the scrubber has found that.
+pub(crate) async fn damage_first_segment(cluster: &Cluster, topic: &str, position: u64) {
+    let segment = std::fs::File::options().write(true).open(&segments(disk(cluster, 1).path(), topic)[0]);
+    segment.unwrap().write_all_at(b"?", position).unwrap();
+    until("the damage is unrepairable", async || {
+        let report = json(cluster.address(1), &[]).await;
+        let is_it = |it: &Value| it["partition"] == format!("{topic}-0") && it["state"] == "unrepairable";
+        report["damaged"].as_array().unwrap().iter().any(is_it)
+    })
+    .await;
 }

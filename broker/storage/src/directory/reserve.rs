@@ -24,8 +24,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use super::ballast::substitute::KEPT_BYTES_MAX;
 use super::{Access, LogDirectory, ReserveUse, State};
 use crate::FileError;
-use crate::log::SplitBudget;
 use crate::log::io::account::{Account, Allocation};
+use crate::log::{FILES_PER_SEGMENT, SplitBudget};
 use crate::space::Space;
 
 /// The minimum space kept free for deleting data on a full disk, regardless of the ballast size.
@@ -37,9 +37,7 @@ const INODES_MIN: u64 = 8;
 /// The inodes kept free for segment rolls and compaction, which reclaim space for the coordinators' writes.
 const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
-const SEGMENT_INODES: u64 = 4;
-/// Those of a segment without a snapshot.
-const SEGMENT_INODES_MIN: u64 = 3;
+const SEGMENT_INODES: u64 = FILES_PER_SEGMENT + 1;
 /// The most small files that a trim and the roll of its segment add.
 const TRIM_FILES: u64 = 8;
 
@@ -277,7 +275,7 @@ impl LogDirectory {
     pub(crate) fn trim_budget(&self, deleted_segments: u64) -> SplitBudget {
         // The source's inodes, which the split frees at its end, are left for a new directory's first checkpoints.
         let kept_inodes = self.own_return_inodes().max(2 * INODES_MIN) + TRIM_FILES;
-        self.split_budget_after(deleted_segments * SEGMENT_INODES_MIN, kept_inodes, TRIM_FILES)
+        self.split_budget_after(deleted_segments * FILES_PER_SEGMENT, kept_inodes, TRIM_FILES)
     }
 
     fn split_budget_after(&self, freed_inodes: u64, kept_inodes: u64, kept_blocks: u64) -> SplitBudget {

@@ -69,6 +69,9 @@ use read::view::Shared;
 use segment::tail::Tail;
 use state::damage::DamageList;
 
+/// The files that every segment has: its records and two indexes.
+pub const FILES_PER_SEGMENT: u64 = 3;
+
 /// The writer of one partition's log.
 #[derive(Debug)]
 pub struct Log {

@@ -7,7 +7,7 @@ use wire::ids::Offset;
 
 use crate::clock::now_ms;
 use crate::directory::{Access, Room};
-use crate::log::Log;
+use crate::log::{FILES_PER_SEGMENT, Log};
 use crate::{FileError, PartitionError, PartitionLog};
 
 /// The disk space of a log.
@@ -58,7 +58,7 @@ pub(super) fn in_topics(logs: &[PartitionLog]) -> Room {
     for log in logs.iter().filter(|log| !log.topic_partition().topic.is_internal()) {
         room.bytes += log.size_bytes();
         // Its directory and topic id, and each segment's records and two indexes.
-        room.inodes += 2 + 3 * log.segment_count() as u64;
+        room.inodes += 2 + FILES_PER_SEGMENT * log.segment_count() as u64;
     }
     room
 }

@@ -55,7 +55,7 @@ pub(crate) struct UsageQuery {
     /// Also measure the topics that have the most segments in these log directories.
     #[serde(default)]
     pub(crate) most_segments_in: Vec<PathBuf>,
-    /// The log directories for which to estimate the space that compaction would free.
+    /// The log directories for which to estimate the space that compaction would free, and the limits of splits.
     pub(crate) estimate_in: Vec<PathBuf>,
     /// Maps a partition name, such as `orders-0`, to an offset whose byte position in the log is requested.
     pub(crate) offsets: HashMap<String, i64>,

@@ -119,7 +119,7 @@ impl Log {
         };
         Ok(match self.worthwhile_trim(policy)? {
             Some((segment, bytes))
-                if segment.size_bytes() - bytes <= self.movable_bytes(segment.base_offset, budget)? =>
+                if self.expects_to_move(&segment, segment.size_bytes() - bytes, budget)? =>
             {
                 bytes.saturating_sub(segment.shared_bytes()?)
             }

@@ -7,11 +7,8 @@ use std::os::unix::fs::MetadataExt as _;
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::log::Log;
 use crate::log::compaction::SplitBudget;
-
-/// The files of a segment: its records and two indexes.
-const SEGMENT_INODES: u64 = 3;
+use crate::log::{FILES_PER_SEGMENT, Log};
 
 /// The space that returns without any further request: files that wait for `file.delete.delay.ms`, and records that
 /// wait for the next retention check or for the split of their segment.
@@ -74,7 +71,7 @@ impl Log {
         if let Some(now_ms) = retention_at_ms {
             let count = self.expired_segments(now_ms)?;
             for segment in self.shared.read().segments().take(count) {
-                pending += PendingDeletions::in_segments(segment.size_bytes(), SEGMENT_INODES);
+                pending += PendingDeletions::in_segments(segment.size_bytes(), FILES_PER_SEGMENT);
             }
         }
         if let Some(budget) = split_budget {

@@ -401,6 +401,7 @@ proptest! {
         pieces in 1_u64..12,
         is_short_of_inodes in any::<bool>(),
         is_rolled in any::<bool>(),
+        later_max_message_bytes in prop_oneof![Just(100), Just(LogConfig::default().max_message_bytes)],
     ) {
         let dir = in_memory();
         let mut log = create(&dir, LogConfig { index_interval_bytes, ..LogConfig::default() });
@@ -409,6 +410,7 @@ proptest! {
             positions.push(log.reader().size_bytes());
             append(&mut log, &[&"x".repeat(bytes)]);
         }
+        log.config.max_message_bytes = later_max_message_bytes;
         let budget = if is_short_of_inodes {
             SplitBudget { pieces_max: pieces, ..BUDGET }
         } else {

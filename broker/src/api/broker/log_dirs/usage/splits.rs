@@ -16,6 +16,7 @@ pub(super) async fn measure(
     replica: &mut ReplicaUsage,
 ) {
     let key = log.topic_partition().to_string();
+    let is_for_advice = query.estimate_in.contains(&replica.directory);
     let mut offsets = query.more_offsets.get(&key).cloned().unwrap_or_default();
     if let Some(offset) = query.offsets.get(&key) {
         offsets.extend([*offset, replica.high_watermark]);
@@ -25,7 +26,7 @@ pub(super) async fn measure(
     for offset in offsets {
         let Ok(position) = log.position_of(Offset(offset)).await else { continue };
         replica.positions.push((offset, position));
-        if state == State::Saturated && position > 0 {
+        if is_for_advice && state == State::Saturated && position > 0 {
             measure_limit(log, offset, replica).await;
         }
     }
@@ -38,7 +39,7 @@ pub(super) async fn measure(
     }
 
     // This reads each damaged range while appends wait, and matters only beside an estimate of compaction.
-    if replica.compacts && query.estimate_in.contains(&replica.directory) && !replica.is_detached() {
+    if replica.compacts && is_for_advice && !replica.is_detached() {
         for damage in &mut replica.damage {
             let offsets = Offset(damage.first_offset)..Offset(damage.end_offset);
             damage.can_split = log.can_split_behind(offsets).await.ok();

@@ -5,13 +5,11 @@ use std::ops::Range;
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::log::Log;
 use crate::log::read::segment_view::first_hole;
 use crate::log::segment::Segment;
 use crate::log::segment::headers::HeaderIter;
+use crate::log::{FILES_PER_SEGMENT, Log};
 
-/// The number of files in each new segment: the log file and two indexes. Each may waste part of a block.
-pub(super) const FILES_PER_PIECE: u64 = 3;
 /// Where the offset index has fewer entries than this for the size of one new segment, batch headers are read.
 const ENTRIES_PER_PIECE_MIN: u64 = 16;
 
@@ -30,7 +28,7 @@ pub(crate) struct SplitBudget {
 
 impl SplitBudget {
     fn piece_count(&self) -> u64 {
-        (self.overhead_bytes / (FILES_PER_PIECE * self.block_bytes).max(1)).min(self.pieces_max)
+        (self.overhead_bytes / (FILES_PER_SEGMENT * self.block_bytes).max(1)).min(self.pieces_max)
     }
 
     /// The record bytes that a split can move within this budget, if its batches fill each new segment exactly.
@@ -63,11 +61,7 @@ impl Log {
         budget: SplitBudget,
     ) -> Result<u64, FileError> {
         let size_bytes = segment.size_bytes();
-        // Any two adjacent pieces hold more than `piece_bytes` together. To spare most logs all reads, this assumes that
-        // `max.message.bytes` was never above the size of a piece.
-        if self.config.max_message_bytes as u64 <= budget.piece_bytes
-            && size_bytes <= budget.piece_bytes.saturating_mul(budget.piece_count() / 2)
-        {
+        if size_bytes <= budget.piece_bytes && budget.piece_count() > 0 {
             return Ok(size_bytes.saturating_sub(start));
         }
 
@@ -83,6 +77,23 @@ impl Log {
             }
         }
         Ok(size_bytes - cut)
+    }
+
+    /// Whether a split is expected to move the last `kept_bytes` of `segment`. This is polled, so to spare most logs all
+    /// reads, it assumes that `max.message.bytes` was never above the size of a piece. No trim is planned from it.
+    pub(in crate::log) fn expects_to_move(
+        &self,
+        segment: &Segment,
+        kept_bytes: u64,
+        budget: SplitBudget,
+    ) -> Result<bool, FileError> {
+        // Any two adjacent pieces hold more than `piece_bytes` together.
+        if self.config.max_message_bytes as u64 <= budget.piece_bytes
+            && segment.size_bytes() <= budget.piece_bytes.saturating_mul(budget.piece_count() / 2)
+        {
+            return Ok(true);
+        }
+        Ok(kept_bytes <= self.movable_bytes_from(segment, 0, budget)?)
     }
 
     /// Whether a split can move the batches that follow the `damaged` offsets in their segment.

@@ -7,13 +7,13 @@ use std::sync::atomic::AtomicBool;
 use wire::ids::Offset;
 
 use super::Split;
-use super::budget::{FILES_PER_PIECE, SplitBudget};
+use super::budget::SplitBudget;
 use crate::log::compaction::{CompactionError, bytes_before, for_each_batch_from};
-use crate::log::io;
 use crate::log::names::Kind;
 use crate::log::read::aborted;
 use crate::log::segment::Segment;
 use crate::log::state::producers::{Producers, SMALL_SNAPSHOT_BYTES};
+use crate::log::{FILES_PER_SEGMENT, io};
 
 /// Limits the space that a split spends on large producer snapshots. Such a snapshot is written only if the records
 /// since the previous one are at least this many times its size.
@@ -122,7 +122,7 @@ impl Split {
     }
 
     fn is_affordable(&self, budget: SplitBudget) -> bool {
-        let files_bytes = FILES_PER_PIECE * budget.block_bytes;
+        let files_bytes = FILES_PER_SEGMENT * budget.block_bytes;
         let cost = |cut: &Cut| {
             files_bytes + cut.producers.as_ref().map_or(0, |it| budget.file_bytes(it.snapshot_bytes()))
         };
