@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use storage::{DirectoryStatus, LogManager, PartitionLog, PendingDeletions, State};
+use storage::{DirectoryStatus, FILES_PER_SEGMENT, LogManager, PartitionLog, PendingDeletions, State};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
@@ -127,6 +127,11 @@ impl Pressure {
             needed_inodes,
             deleted_bytes: pending.bytes,
             usable_bytes: Some(status.usable_bytes),
+            is_saturated: match status.state {
+                State::Online => Some(false),
+                State::Saturated => Some(true),
+                _ => None,
+            },
             is_relieved,
             has_backlog,
             is_catching_up: has_backlog && !self.is_needed_for_writes(last.id),
@@ -192,12 +197,10 @@ async fn can_free(logs: &LogManager, id: DirectoryId, wanted: Freed) -> bool {
 fn estimated_space(log: &PartitionLog) -> Freed {
     /// The allowance per segment for indexes, small producer snapshots and partly used blocks.
     const SEGMENT_OVERHEAD_BYTES: u64 = 32 << 10;
-    /// A segment's records and two indexes.
-    const SEGMENT_INODES: u64 = 3;
     let segments = log.segment_count() as u64;
     Freed {
         bytes: log.size_bytes() / 64 * 65 + segments * SEGMENT_OVERHEAD_BYTES,
-        inodes: segments * SEGMENT_INODES,
+        inodes: segments * FILES_PER_SEGMENT,
     }
 }
 

@@ -137,6 +137,9 @@ pub(crate) struct Shortage {
     /// The free bytes just after `deleted_bytes` were measured. `None` from earlier releases.
     #[serde(default)]
     pub(crate) usable_bytes: Option<u64>,
+    /// Whether the directory was then saturated or online. `None` in any other state, and from earlier releases.
+    #[serde(default)]
+    pub(crate) is_saturated: Option<bool>,
     /// Whether the directory has just come back online, and still has most of the space that it came back with.
     pub(crate) is_relieved: bool,
     /// Whether the directory came back online, and its followers have not caught up since. It may be saturated again.

@@ -17,7 +17,7 @@ use super::broker_client::BrokerClient;
 use crate::api::broker::log_dirs::{Directory, Report};
 use crate::pressure::advice::usage::Freed;
 use crate::pressure::advice::{Advice, Middles, Need, Snapshot, TOPICS_MAX};
-use crate::pressure::report::{DirectoryPressure, PressureReport};
+use crate::pressure::report::{DirectoryPressure, PressureReport, Shortage};
 pub(super) use commands::{Invocation, Style};
 pub(super) use facts::Facts;
 pub(super) use notes::{describe_work, explanations};
@@ -38,13 +38,13 @@ pub(super) struct BrokerState<'a> {
 
 impl<'a> BrokerState<'a> {
     pub(super) async fn read(client: BrokerClient<'a>) -> anyhow::Result<Self> {
-        let earlier = client.report().await?;
-        let mut pressure = client.shortages().await?;
-        let report = client.report().await?;
-        // A directory that has filled meanwhile would appear online, with its released ballast as free space.
-        if earlier.directories.iter().zip(&report.directories).any(|(before, now)| before.state != now.state)
-        {
-            pressure = client.shortages().await?;
+        let mut report = client.report().await?;
+        let pressure = client.shortages().await?;
+        for directory in &mut report.directories {
+            let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);
+            if let Some(shortage) = measured.and_then(|measured| measured.shortage) {
+                directory.state = state_during(shortage, &directory.state).to_owned();
+            }
         }
         Ok(Self { client, report, pressure })
     }
@@ -78,6 +78,16 @@ impl<'a> BrokerState<'a> {
             Some(measured) => measured.level > Level::Normal || measured.is_full_soon,
             None => directory.usable_bytes < directory.total_bytes / SCARCE,
         })
+    }
+}
+
+/// The state in which `shortage` was measured. With its `earlier` state, a directory that has filled between the two
+/// requests would appear online, with its released ballast as free space.
+fn state_during(shortage: Shortage, earlier: &str) -> &str {
+    match (earlier, shortage.is_saturated) {
+        ("online", Some(true)) => "saturated",
+        ("saturated", Some(false)) => "online",
+        _ => earlier,
     }
 }
 
