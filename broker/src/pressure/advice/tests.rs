@@ -188,6 +188,20 @@ fn a_compacted_topic_gets_compaction_and_an_internal_one_gets_nothing() {
 }
 
 #[test]
+fn a_tiny_segment_does_not_announce_a_compaction_for_which_the_others_are_too_large() {
+    let compaction = Some(CompactionGain { bytes: 5 * MIB, is_lower_bound: false });
+    let mut compacted = ReplicaUsage {
+        deletes: false,
+        compacts: true,
+        compaction,
+        split_bytes_max: Some(2 * MIB),
+        ..replica("t", 0, 4)
+    };
+    compacted.segments[3].size_bytes = 1000;
+    assert_eq!(advise(&cluster(vec![compacted]), true, 6).work, []);
+}
+
+#[test]
 fn moves_include_the_smallest_that_is_enough_and_need_room_for_the_largest_replica() {
     let mut cluster =
         cluster((0..9).map(|partition| replica("t", partition, i64::from(partition) + 1)).collect());

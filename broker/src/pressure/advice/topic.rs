@@ -246,13 +246,13 @@ pub(crate) const fn middle(log: &Range<i64>) -> i64 {
     log.start + (log.end - log.start) / 2
 }
 
-/// Whether a saturated directory can copy what compaction keeps of any segment.
+/// Whether a saturated directory can compact enough segments for a gain that counts.
 fn has_room_to_compact(replica: &ReplicaUsage) -> bool {
-    let sizes = replica.segments.iter().map(|segment| segment.size_bytes).filter(|bytes| *bytes > 0);
-    sizes.min().is_none_or(|bytes| has_room_to_compact_segment(replica, bytes))
+    let sizes = replica.segments.iter().map(|segment| segment.size_bytes);
+    sizes.filter(|bytes| has_room_to_compact_segment(replica, *bytes)).sum::<u64>() >= COMPACTION_BYTES_MIN
 }
 
-/// The same for one segment, if each has an equal part of the gain.
+/// Whether it can copy what compaction keeps of a segment, if each has an equal part of the gain.
 fn has_room_to_compact_segment(replica: &ReplicaUsage, size_bytes: u64) -> bool {
     // A limit of 0 says only that no segment can be split.
     let (Some(bytes_max @ 1..), Some(gain)) = (replica.split_bytes_max, replica.compaction) else {
