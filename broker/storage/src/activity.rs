@@ -35,6 +35,12 @@ struct Tracked {
     blocked: Duration,
 }
 
+impl Tracked {
+    fn is_current(&self) -> bool {
+        OPERATIONS.with(|own| Arc::ptr_eq(own, &self.operations))
+    }
+}
+
 /// Stops tracking the current thread when dropped, including during a panic.
 struct Tracking<'a>(&'a Activity);
 
@@ -45,6 +51,14 @@ impl Activity {
         self.threads.lock().push(Tracked { operations, sampled: None, blocked: Duration::ZERO });
         let _tracking = Tracking(self);
         work()
+    }
+
+    /// Leaves the current thread out while it runs `wait`, which waits for another tracked thread.
+    pub(crate) fn untracked<T>(&self, wait: impl FnOnce() -> T) -> T {
+        let own: Vec<_> = self.threads.lock().extract_if(.., |thread| thread.is_current()).collect();
+        let result = wait();
+        self.threads.lock().extend(own);
+        result
     }
 
     /// Returns the longest time for which any tracked thread has been stuck in one disk operation. The time is a sum
@@ -71,8 +85,7 @@ impl Activity {
 impl Drop for Tracking<'_> {
     fn drop(&mut self) {
         let mut threads = self.0.threads.lock();
-        let is_current = |thread: &Tracked| OPERATIONS.with(|own| Arc::ptr_eq(own, &thread.operations));
-        if let Some(index) = threads.iter().rposition(is_current) {
+        if let Some(index) = threads.iter().rposition(Tracked::is_current) {
             threads.remove(index);
         }
     }

@@ -83,3 +83,22 @@ async fn as_many_logs_are_opened_at_once_as_there_are_recovery_threads() {
     disk.faults().clear();
     starting.await.unwrap().stop(None).await;
 }
+
+#[tokio::test]
+async fn waiting_for_a_log_that_syncs_many_files_is_no_stall() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let log = create(&manager, "t", LogConfig { segment_bytes: MIB, ..LogConfig::default() }).await;
+    fill(&log, 0).await;
+    manager.set_stall_timeout(Duration::from_secs(3));
+    disk.faults()
+        .add(Rule::new("slow", Effect::DelayMs(200)).on([Operation::Fdatasync]).at("t-0/*.log"))
+        .unwrap();
+
+    leave_free(&disk, 16 * MIB);
+    assert!(disk.faults().wait_for_hits("slow", 1, DEADLINE));
+    log.usage().await.unwrap();
+    assert!(disk.faults().wait_for_hits("slow", 20, Duration::ZERO), "the wait outlasts the timeout");
+    assert!(!manager.directories()[0].stalled);
+    manager.stop(None).await;
+}

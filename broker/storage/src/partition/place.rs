@@ -57,7 +57,8 @@ impl Partition {
     }
 
     pub(crate) fn log(&self) -> MutexGuard<'_, Option<Log>> {
-        self.log.lock()
+        // The holder may be making progress through many files, so the wait is no sign of a stall.
+        self.log.try_lock().unwrap_or_else(|| self.directory.stall.activity.untracked(|| self.log.lock()))
     }
 
     pub(crate) fn reader(&self) -> &LogReader {

@@ -14,7 +14,7 @@ use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicPartition};
 
 pub(crate) const MIB: u64 = 1024 * 1024;
-const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A broker's storage in `directories`, with a ballast of 4 MiB in each.
 pub(crate) fn config(directories: &[&Path]) -> StorageConfig {
