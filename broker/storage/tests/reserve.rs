@@ -52,6 +52,44 @@ async fn directories_on_one_filesystem_are_saturated_and_return_together() {
     manager.stop(None).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_that_recreates_its_ballast_needs_no_more_of_the_shared_space() {
+    let disk = disk(32 * MIB);
+    let paths = ["a", "b"].map(|name| disk.path().join(name));
+    let manager = start(&[&paths[0], &paths[1]]).await;
+    let far = create_in(&manager, 1, "far").await;
+    fill(&create_in(&manager, 0, "near").await, 0).await;
+    let faults = disk.faults();
+    for name in ["a", "b"] {
+        let syncs = Rule::new(name, Effect::Hang).on([Operation::Fsync, Operation::Fdatasync]);
+        faults.add(syncs.at(format!("{name}/.plimsoll_ballast"))).unwrap();
+    }
+    faults.add(Rule::new("b is busy", Effect::Hang).on([Operation::Rmdir])).unwrap();
+    let deletion = tokio::spawn({
+        let (manager, far) = (manager.clone(), far.clone());
+        async move { manager.delete(far.topic_partition()).await.unwrap() }
+    });
+    assert!(faults.wait_for_hits("b is busy", 1, DEADLINE));
+
+    leave_free(&disk, 17 * MIB);
+    assert!(faults.wait_for_hits("a", 1, DEADLINE));
+    let needed_bytes = manager.return_bytes(far.directory());
+    faults.remove("a");
+    wait_for(&manager, 0, State::Online).await;
+
+    faults.remove("b is busy");
+    deletion.await.unwrap();
+    assert!(faults.wait_for_hits("b", 1, DEADLINE));
+    leave_free(&disk, 7 * MIB);
+    faults.add(Rule::new("a measures", Effect::DelayMs(1)).on([Operation::Statfs]).at("a")).unwrap();
+    assert!(faults.wait_for_hits("a measures", 20, DEADLINE));
+    let state = states(&manager)[0];
+    faults.clear();
+    assert_eq!((needed_bytes, state), (8 * MIB, State::Online));
+    wait_for(&manager, 1, State::Online).await;
+    manager.stop(None).await;
+}
+
 #[tokio::test]
 async fn an_online_directory_follows_one_that_starts_saturated_in_the_same_space() {
     let disk = disk(24 * MIB);

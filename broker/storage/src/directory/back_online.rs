@@ -69,6 +69,12 @@ impl LogDirectory {
         self.whole_of(self.own_return_bytes())
     }
 
+    /// Whether it is online, or has found the room for that and is recreating its ballast.
+    pub(crate) fn is_online_or_returning(&self) -> bool {
+        // In this order, because a return ends after the state has changed.
+        self.is_returning.load(Ordering::Acquire) || self.state() == State::Online
+    }
+
     /// The free space beside its ballast with which the directory surely comes back online.
     pub(crate) fn return_margin_bytes(&self) -> u64 {
         return_margin_bytes(self.ballast.size_bytes())

@@ -84,7 +84,7 @@ pub(crate) struct LogDirectory {
     /// Whether the directory is kept in the saturated state even if it has free space again.
     pub(crate) is_return_held: AtomicBool,
     /// Whether the saturated directory has found room, and is recreating its ballast or recovering its logs.
-    pub(crate) is_returning: AtomicBool,
+    is_returning: AtomicBool,
     /// Whether any log with `flush.ms` set may have unsynced records. While false, the timed flush check is
     /// skipped.
     pub(crate) has_timed_flush: AtomicBool,

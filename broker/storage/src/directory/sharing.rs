@@ -7,8 +7,9 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
+
+use parking_lot::Mutex;
 
 use super::ballast::Ballast;
 use super::{DirectoryLock, LogDirectory, State};
@@ -25,17 +26,29 @@ pub(super) struct Sharing {
     /// The other log directories that may be on the same filesystem. Free space is compared only with these, so that
     /// a hung disk does not delay directories on other disks.
     neighbors: OnceLock<Vec<Weak<LogDirectory>>>,
-    /// The total bytes of ballast released by other saturated directories that share this directory's free space.
-    others_bytes: AtomicU64,
+    /// The other saturated directories that share this directory's free space, with the ballast that each released.
+    others: Mutex<Vec<(Weak<LogDirectory>, u64)>>,
 }
 
 impl Sharing {
     pub(super) fn of(path: &Path) -> Self {
-        Self { device: device(path), neighbors: OnceLock::new(), others_bytes: AtomicU64::new(0) }
+        Self { device: device(path), neighbors: OnceLock::new(), others: Mutex::default() }
     }
 
     pub(super) fn reset(&self) {
-        self.others_bytes.store(0, Ordering::Relaxed);
+        self.others.lock().clear();
+    }
+
+    fn others_bytes(&self) -> u64 {
+        self.others.lock().iter().map(|(_, bytes)| bytes).sum()
+    }
+
+    /// The same, without the directories that have begun to take their share since they were counted.
+    fn waiting_bytes(&self) -> u64 {
+        let others = self.others.lock().clone();
+        let is_waiting =
+            |other: &Weak<LogDirectory>| other.upgrade().is_some_and(|it| !it.is_online_or_returning());
+        others.iter().filter(|(other, _)| is_waiting(other)).map(|(_, bytes)| bytes).sum()
     }
 }
 
@@ -109,13 +122,14 @@ impl LogDirectory {
         // Assume shared space only after seeing more free space than this directory's own ballast could have
         // released. Equal free space is not proof, because two full directories under separate quotas each have
         // exactly one ballast's worth free.
-        let has_seen_more = self.sharing.others_bytes.load(Ordering::Relaxed) > 0
+        let has_seen_more = self.sharing.others_bytes() > 0
             || self
                 .refresh_space()
                 .is_some_and(|space| space.writable_bytes > self.ballast.size_bytes() / 8 * 9);
         let sharers = if has_seen_more { self.sharers(State::Saturated) } else { Vec::new() };
-        let others_bytes = sharers.iter().map(|other| other.ballast.size_bytes()).sum();
-        self.sharing.others_bytes.store(others_bytes, Ordering::Relaxed);
+        let others =
+            sharers.iter().map(|other| (Arc::downgrade(other), other.ballast.size_bytes())).collect();
+        *self.sharing.others.lock() = others;
     }
 
     /// Marks this directory as saturated (full) if it shares its free space with a saturated directory that has no
@@ -125,27 +139,30 @@ impl LogDirectory {
         if self.state() == State::Saturated {
             return self.count_shared_reserve();
         }
-        let waiting = self.sharers(State::Saturated).into_iter().find(|other| !other.has_room_alone(space));
+        let waiting = self
+            .sharers(State::Saturated)
+            .into_iter()
+            .find(|other| !other.has_room_alone(space) && !other.is_online_or_returning());
         if let Some(other) = waiting {
             self.saturate(&shared_reason(&other.path));
         }
     }
 
-    /// This directory's ballast size, and the total for all saturated directories that share its space.
-    fn proportion(&self) -> (u128, u128) {
+    /// This directory's ballast size, alone and with that of others.
+    fn proportion(&self, others_bytes: u64) -> (u128, u128) {
         let own = u128::from(self.ballast.size_bytes()).max(1);
-        (own, own + u128::from(self.sharing.others_bytes.load(Ordering::Relaxed)))
+        (own, own + u128::from(others_bytes))
     }
 
     /// This directory's share of `free` bytes or inodes, in proportion to its ballast size.
     pub(super) fn own_part(&self, free: u64) -> u64 {
-        let (own, all) = self.proportion();
+        let (own, all) = self.proportion(self.sharing.others_bytes());
         u64::try_from(u128::from(free) * own / all).unwrap_or(free)
     }
 
-    /// The inverse of `own_part`: the total free bytes or inodes at which this directory's share is `part`.
+    /// The total free bytes or inodes at which this directory's share is `part`, once the returns under way have ended.
     pub(super) fn whole_of(&self, part: u64) -> u64 {
-        let (own, all) = self.proportion();
+        let (own, all) = self.proportion(self.sharing.waiting_bytes());
         u64::try_from((u128::from(part) * all).div_ceil(own)).unwrap_or(u64::MAX)
     }
 }

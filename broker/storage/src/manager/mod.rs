@@ -199,9 +199,7 @@ impl LogManager {
     /// Whether a log directory is online, or has found the room for that and is recreating its ballast.
     #[must_use]
     pub fn is_online_or_returning(&self, directory: DirectoryId) -> bool {
-        // In this order, because a return ends after the state has changed.
-        self.directory(directory)
-            .is_some_and(|it| it.is_returning.load(Ordering::Acquire) || it.state() == State::Online)
+        self.directory(directory).is_some_and(|it| it.is_online_or_returning())
     }
 
     /// Whether full directories are kept from coming back online.
