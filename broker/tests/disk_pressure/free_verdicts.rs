@@ -147,6 +147,11 @@ async fn a_directory_needs_nothing_while_it_writes_its_ballast() {
 
     let directory = json(cluster.address(1), &["--advise"]).await["directories"][0].take();
     assert!(directory["state"] == "saturated" && directory["needed_bytes"] == 0, "{directory}");
+    until("the advice says so", async || {
+        let output = log_dirs(cluster.address(1), &["--advise"]).await;
+        String::from_utf8(output.stdout).unwrap().contains("It has room to come back online.")
+    })
+    .await;
     disk.faults().clear();
     until_directory(&cluster, 1, 0, "state", "online").await;
     cluster.stop().await;

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::Suggestion;
 use crate::api::broker::log_dirs::Directory;
+use crate::pressure::advice::usage::Freed;
 use crate::pressure::advice::{Need, Risk};
 use crate::pressure::report::{DirectoryPressure, InodePressure};
 
@@ -30,6 +31,8 @@ pub(super) struct DirectoryAdvice {
     excess_bytes: Option<u64>,
     /// The bytes from which the size of a trim follows.
     needed_bytes: u64,
+    #[serde(skip)]
+    has_room_to_return: bool,
     inodes: Option<InodePressure>,
     options: Vec<Suggestion>,
     notes: Vec<String>,
@@ -50,6 +53,9 @@ impl DirectoryAdvice {
             usable_bytes: directory.usable_bytes,
             excess_bytes: measured.map(|measured| measured.excess_bytes),
             needed_bytes: need.missing.bytes,
+            has_room_to_return: need.is_saturated
+                && need.missing == Freed::default()
+                && measured.is_some_and(|measured| measured.has_room_to_return),
             inodes: measured.and_then(|measured| measured.inodes),
             options,
             notes,
@@ -84,6 +90,8 @@ impl fmt::Display for BrokerAdvice {
             writeln!(f, "{path} of broker {} is {state}: {usable} of {total} are free.", self.broker)?;
             if state == "saturated" && directory.needed_bytes > 0 {
                 writeln!(f, "It needs {} more to come back online.", bytes(directory.needed_bytes))?;
+            } else if directory.has_room_to_return {
+                writeln!(f, "It has room to come back online. Nothing has to be deleted for that.")?;
             }
             if let Some(excess) = directory.excess_bytes.filter(|bytes| *bytes > 0) {
                 writeln!(f, "With {} more it is online and below its high disk watermark.", bytes(excess))?;
