@@ -58,7 +58,7 @@ async fn write_topic(cluster: &Cluster, random: &mut SmallRng, name: String, val
     if let Some(offset) = committed {
         commit(cluster, &name, &name, offset).await;
     }
-    let damaged = random.random_bool(0.4).then(|| random.random_range(0..8));
+    let damaged = random.random_bool(0.4).then(|| random.random_range(0..(800_000 / value_bytes) as i64));
     if let Some(offset) = damaged {
         damage_first_segment(cluster, &name, offset as u64 * value_bytes as u64 + 50_000).await;
     }

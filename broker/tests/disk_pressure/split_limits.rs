@@ -1,5 +1,6 @@
 //! The advice for segments of which a saturated directory can move only a part.
 
+use quotafs::fault::{Effect, Operation, Rule};
 use serde_json::Value;
 
 use super::remedies::execute;
@@ -119,4 +120,27 @@ async fn long_dropping_damage_is_offered_only_if_its_split_and_the_compaction_fi
         damage_first_segment(&cluster, "t", damaged * WASTEFUL_BYTES as u64 + 50_000).await;
         assert_eq!(follow_first_option(cluster).await["risk"] == "damaged_records", is_offered);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_the_compaction_of_a_superseded_segment_is_announced_beside_a_large_live_one() {
+    let cluster = start_with_topic(&[
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "1"),
+        ("segment.bytes", "34100000"),
+    ])
+    .await;
+    produce(&cluster, 200, FITTING_BYTES).await;
+    for key in 0..190 {
+        cluster.produce_until_accepted("t", &key.to_string(), FITTING_BYTES).await;
+    }
+    let faults = disk(&cluster, 1).faults();
+    faults.add(Rule::new("compaction", Effect::Hang).on([Operation::Write]).at("t-0/*.cleaned")).unwrap();
+    saturate(&cluster, 1, "t").await;
+    let notes = json(cluster.address(1), &["--advise"]).await["directories"][0]["notes"].to_string();
+    faults.clear();
+    assert!(notes.contains("Compaction is freeing"), "{notes}");
+    until_directory(&cluster, 1, 0, "state", "online").await;
+    cluster.stop().await;
 }

@@ -11,27 +11,35 @@ const KEYS_MAX: usize = 1 << 18;
 const INFLATED_BYTES_MAX: usize = 128 << 20;
 
 /// Estimates the bytes that compaction would remove. A log's batches must be added in offset order.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Superseded {
     hasher: RandomState,
-    /// The stored size of the latest record of each tracked key, by the key's hash.
-    latest: HashMap<u64, f64>,
+    /// The segment and the stored size of the latest record of each tracked key, by the key's hash.
+    latest: HashMap<u64, (usize, f64)>,
     /// Only keys whose hash ends in this many zero bits are tracked.
     sampling_bits: u32,
-    seen_bytes: u64,
-    /// The size of the batches that compaction is assumed to keep: control batches and batches that cannot be
-    /// decoded.
-    retained_bytes: f64,
+    /// The end offset of each segment.
+    ends: Vec<i64>,
+    /// The size of each segment's batches, without those that compaction is assumed to keep: control batches and
+    /// batches that cannot be decoded. The last entry is for batches that were appended later.
+    seen_bytes: Vec<f64>,
 }
 
 impl Superseded {
+    pub(crate) fn new(ends: Vec<i64>) -> Self {
+        let seen_bytes = vec![0.0; ends.len() + 1];
+        Self { hasher: RandomState::new(), latest: HashMap::new(), sampling_bits: 0, ends, seen_bytes }
+    }
+
     pub(crate) fn add(&mut self, batch: &Batch) {
-        self.seen_bytes += batch.bytes.len() as u64;
-        let records = batch.scan_keys(INFLATED_BYTES_MAX).ok();
-        let Some(records) = records.filter(|_| !batch.header.attributes.is_control()) else {
-            self.retained_bytes += batch.bytes.len() as f64;
+        if batch.header.attributes.is_control() {
             return;
-        };
+        }
+        let Ok(records) = batch.scan_keys(INFLATED_BYTES_MAX) else { return };
+        let segment = self.ends.partition_point(|end| *end <= batch.header.base_offset.0);
+        if let Some(seen_bytes) = self.seen_bytes.get_mut(segment) {
+            *seen_bytes += batch.bytes.len() as f64;
+        }
         // Divide the batch's stored size among its records in proportion to their key and value sizes.
         let weight =
             |record: KeyedRecord<'_>| 1 + record.key.map_or(0, <[u8]>::len) + record.value_bytes.unwrap_or(0);
@@ -40,13 +48,13 @@ impl Superseded {
         let _ = records.for_each(|record| total_weight += weight(record));
         let _ = records.for_each(|record| {
             let bytes = batch.bytes.len() as f64 * weight(record) as f64 / total_weight as f64;
-            record.key.iter().for_each(|key| self.track(self.hasher.hash_one(key), bytes));
+            record.key.iter().for_each(|key| self.track(self.hasher.hash_one(key), segment, bytes));
         });
     }
 
-    fn track(&mut self, hash: u64, bytes: f64) {
+    fn track(&mut self, hash: u64, segment: usize, bytes: f64) {
         if hash.trailing_zeros() >= self.sampling_bits {
-            self.latest.insert(hash, bytes);
+            self.latest.insert(hash, (segment, bytes));
         }
         if self.latest.len() > KEYS_MAX {
             self.sampling_bits += 1;
@@ -56,8 +64,19 @@ impl Superseded {
 
     /// Returns the estimated size of the added records that are superseded by a later record with the same key.
     pub(crate) fn bytes(&self) -> u64 {
-        let latest_bytes = self.latest.values().sum::<f64>() * f64::from(self.sampling_bits).exp2();
-        self.seen_bytes.saturating_sub((latest_bytes + self.retained_bytes).round() as u64)
+        self.by_segment().iter().sum::<f64>().round() as u64
+    }
+
+    /// The same for each segment. Sampling can make an entry negative.
+    pub(crate) fn by_segment(&self) -> Vec<f64> {
+        let scale = f64::from(self.sampling_bits).exp2();
+        let mut superseded = self.seen_bytes.clone();
+        for (segment, latest_bytes) in self.latest.values() {
+            if let Some(bytes) = superseded.get_mut(*segment) {
+                *bytes -= latest_bytes * scale;
+            }
+        }
+        superseded
     }
 }
 
@@ -70,23 +89,25 @@ mod tests {
 
     #[test]
     fn only_records_with_a_later_one_of_their_key_count() {
-        let mut superseded = Superseded::default();
+        let mut superseded = Superseded::new(vec![1, 2, 5]);
         let mut batch_bytes = 0;
-        for key in [b"a", b"b", b"a", b"a", b"c"] {
-            let mut builder = BatchBuilder::new(Offset(0));
+        for (offset, key) in (0..).zip([b"a", b"b", b"a", b"a", b"c"]) {
+            let mut builder = BatchBuilder::new(Offset(offset));
             builder.append(0, Some(key), Some(&[0; 100]));
             let batch = Batch::split_from(&mut builder.build()).unwrap();
             batch_bytes = batch.bytes.len() as u64;
             superseded.add(&batch);
         }
         assert_eq!(superseded.bytes(), 2 * batch_bytes);
+        assert_eq!(superseded.by_segment(), [batch_bytes, 0, batch_bytes, 0].map(|bytes| bytes as f64));
     }
 
     #[test]
     fn a_sample_stands_for_more_keys_than_are_tracked() {
         let keys = 3 * KEYS_MAX as u64 / 2;
-        let mut superseded = Superseded { seen_bytes: 2 * keys, ..Superseded::default() };
-        (0..2 * keys).for_each(|record| superseded.track(superseded.hasher.hash_one(record % keys), 1.0));
+        let mut superseded =
+            Superseded { seen_bytes: vec![2.0 * keys as f64], ..Superseded::new(Vec::new()) };
+        (0..2 * keys).for_each(|record| superseded.track(superseded.hasher.hash_one(record % keys), 0, 1.0));
         assert!(superseded.latest.len() <= KEYS_MAX);
         assert!(superseded.bytes().abs_diff(keys) < keys / 50, "{} of {keys}", superseded.bytes());
     }

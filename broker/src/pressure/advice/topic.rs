@@ -248,18 +248,21 @@ pub(crate) const fn middle(log: &Range<i64>) -> i64 {
 
 /// Whether a saturated directory can compact enough segments for a gain that counts.
 fn has_room_to_compact(replica: &ReplicaUsage) -> bool {
-    let sizes = replica.segments.iter().map(|segment| segment.size_bytes);
-    sizes.filter(|bytes| has_room_to_compact_segment(replica, *bytes)).sum::<u64>() >= COMPACTION_BYTES_MIN
+    let fitting = replica.segments.iter().filter(|segment| has_room_to_compact_segment(replica, segment));
+    fitting.map(|segment| superseded_bytes(replica, segment)).sum::<u64>() >= COMPACTION_BYTES_MIN
 }
 
-/// Whether it can copy what compaction keeps of a segment, if each has an equal part of the gain.
-fn has_room_to_compact_segment(replica: &ReplicaUsage, size_bytes: u64) -> bool {
+/// Whether it can copy what compaction keeps of a segment.
+fn has_room_to_compact_segment(replica: &ReplicaUsage, segment: &SegmentUsage) -> bool {
     // A limit of 0 says only that no segment can be split.
-    let (Some(bytes_max @ 1..), Some(gain)) = (replica.split_bytes_max, replica.compaction) else {
-        return true;
-    };
-    let kept_part = 1.0 - gain.bytes as f64 / replica.size_bytes().max(1) as f64;
-    size_bytes as f64 * kept_part <= bytes_max as f64
+    let Some(bytes_max @ 1..) = replica.split_bytes_max else { return true };
+    segment.size_bytes - superseded_bytes(replica, segment) <= bytes_max
+}
+
+/// If the broker does not tell, any segment may have the whole gain.
+fn superseded_bytes(replica: &ReplicaUsage, segment: &SegmentUsage) -> u64 {
+    let gain_bytes = replica.compaction.map_or(0, |gain| gain.bytes);
+    segment.superseded_bytes.unwrap_or(gain_bytes).min(segment.size_bytes)
 }
 
 /// Whether the broker can split each damaged segment, as it must to change it without room for a copy, and can then
@@ -270,7 +273,7 @@ fn has_room_to_drop_damaged(replica: &ReplicaUsage) -> bool {
         let segment = replica.segments.iter().find(|segment| segment.next_offset > damage.first_offset);
         let size_bytes = segment.map_or(0, |segment| segment.size_bytes);
         damage.can_split.unwrap_or(size_bytes <= bytes_max)
-            && has_room_to_compact_segment(replica, size_bytes)
+            && segment.is_none_or(|segment| has_room_to_compact_segment(replica, segment))
     })
 }
 

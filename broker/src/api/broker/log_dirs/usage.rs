@@ -128,7 +128,7 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
             let end = Offset(if directory.state == State::Saturated { i64::MAX } else { closed });
             let estimate = async {
                 let end = end.min(lag_start(&log, &replica).await);
-                estimate_compaction(&log, end, &mut budget_bytes).await
+                estimate_compaction(&log, end, &mut replica.segments, &mut budget_bytes).await
             };
             replica.compaction = log.unless_stalled(estimate).await.ok().flatten();
         }
@@ -197,6 +197,7 @@ async fn measure(
         is_removed: segment.is_removed,
         is_expired: expired_end.is_some_and(|end| segment.offsets.start < end),
         kept_bytes_max: None,
+        superseded_bytes: None,
     });
     let damage = log.damage().into_iter().map(|damage| DamagedRange {
         first_offset: damage.offsets.start.0,
@@ -239,16 +240,17 @@ async fn measure(
     Some(replica)
 }
 
-/// Estimates the space that compaction would free. Reads the intact records below `end` and the last stable
-/// offset, up to the read budget.
+/// Estimates the space that compaction would free, also for each of `segments`. Reads the intact records below `end`
+/// and the last stable offset, up to the read budget.
 async fn estimate_compaction(
     log: &PartitionLog,
     end: Offset,
+    segments: &mut [SegmentUsage],
     budget_bytes: &mut u64,
 ) -> Option<CompactionGain> {
     let mut next = log.local_start_offset();
     let end = end.min(log.last_stable_offset());
-    let mut superseded = Superseded::default();
+    let mut superseded = Superseded::new(segments.iter().map(|segment| segment.next_offset).collect());
     while next < end && *budget_bytes > 0 {
         let Ok(records) = log.read(next, CHUNK_BYTES, end, true).await else {
             next = log.damage().into_iter().find(|damage| damage.offsets.contains(&next))?.offsets.end;
@@ -263,6 +265,9 @@ async fn estimate_compaction(
             superseded
         };
         superseded = tokio::task::spawn_blocking(add).await.ok()?;
+    }
+    for (segment, bytes) in segments.iter_mut().zip(superseded.by_segment()) {
+        segment.superseded_bytes = Some(bytes.round() as u64);
     }
     Some(CompactionGain { bytes: superseded.bytes(), is_lower_bound: next < end })
 }
