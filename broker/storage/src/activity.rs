@@ -3,11 +3,12 @@
 //! A long-running task such as compaction or recovery does not count as blocked, as long as it keeps starting new
 //! system calls.
 
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 thread_local! {
@@ -44,21 +45,50 @@ impl Tracked {
 /// Stops tracking the current thread when dropped, including during a panic.
 struct Tracking<'a>(&'a Activity);
 
+/// A held lock whose holder is tracked.
+pub(crate) struct TrackedGuard<'a, T> {
+    guard: MutexGuard<'a, T>,
+    _tracking: Tracking<'a>,
+}
+
+impl<T> Deref for TrackedGuard<'_, T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.guard
+    }
+}
+
+impl<T> DerefMut for TrackedGuard<'_, T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.guard
+    }
+}
+
 impl Activity {
     /// Tracks the current thread while it runs `work`.
     pub(crate) fn track<T>(&self, work: impl FnOnce() -> T) -> T {
-        let operations = OPERATIONS.with(Arc::clone);
-        self.threads.lock().push(Tracked { operations, sampled: None, blocked: Duration::ZERO });
-        let _tracking = Tracking(self);
+        let _tracking = self.begin();
         work()
     }
 
-    /// Leaves the current thread out while it runs `wait`, which waits for another tracked thread.
-    pub(crate) fn untracked<T>(&self, wait: impl FnOnce() -> T) -> T {
-        let own: Vec<_> = self.threads.lock().extract_if(.., |thread| thread.is_current()).collect();
-        let result = wait();
-        self.threads.lock().extend(own);
-        result
+    /// Tracks the current thread until it drops the result.
+    fn begin(&self) -> Tracking<'_> {
+        let operations = OPERATIONS.with(Arc::clone);
+        self.threads.lock().push(Tracked { operations, sampled: None, blocked: Duration::ZERO });
+        Tracking(self)
+    }
+
+    /// Locks `mutex`, and tracks the current thread while it holds the lock, but not while it waits: the holder may be
+    /// making progress through many files. Every holder must lock it this way.
+    pub(crate) fn lock<'a, T>(&'a self, mutex: &'a Mutex<T>) -> TrackedGuard<'a, T> {
+        let guard = mutex.try_lock().unwrap_or_else(|| {
+            let own: Vec<_> = self.threads.lock().extract_if(.., |thread| thread.is_current()).collect();
+            let guard = mutex.lock();
+            self.threads.lock().extend(own);
+            guard
+        });
+        TrackedGuard { guard, _tracking: self.begin() }
     }
 
     /// Returns the longest time for which any tracked thread has been stuck in one disk operation. The time is a sum

@@ -102,3 +102,27 @@ async fn waiting_for_a_log_that_syncs_many_files_is_no_stall() {
     assert!(!manager.directories()[0].stalled);
     manager.stop(None).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_disk_that_hangs_during_a_confirmed_removal_is_stalled() {
+    let disk = disk(32 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let log = create(&manager, "t", LogConfig { segment_bytes: MIB, ..LogConfig::default() }).await;
+    fill(&log, 0).await;
+    std::fs::remove_file(disk.path().join("t-0/00000000000000000000.log")).unwrap();
+    wait_until("the log is detached", || manager.directories()[0].detached_logs == 1).await;
+    manager.set_stall_timeout(Duration::from_secs(3));
+    disk.faults()
+        .add(Rule::new("hang", Effect::Hang).on([Operation::Unlink, Operation::Rename]).at("t-0/*"))
+        .unwrap();
+
+    let removal = tokio::spawn({
+        let manager = manager.clone();
+        async move { manager.confirm_removal(log.topic_partition()).await }
+    });
+    assert!(disk.faults().wait_for_hits("hang", 1, DEADLINE));
+    wait_until("the stall is found", || manager.directories()[0].stalled).await;
+    disk.faults().clear();
+    drop(removal.await.unwrap());
+    manager.stop(None).await;
+}

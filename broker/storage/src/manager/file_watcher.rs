@@ -162,7 +162,7 @@ impl FileWatcher {
         // Skip a log that has no writer, which means that it is being deleted, moved or restored.
         let writer = writer.as_mut()?;
         state.watches.add(Some(log.topic_partition()), writer.folder());
-        let missing = self.directory.stall.activity.track(|| writer.missing()).ok()?;
+        let missing = writer.missing().ok()?;
 
         let was_detached = matches!(place.condition(), Condition::Detached(_));
         if let Some(first) = missing.records.first() {
@@ -188,7 +188,7 @@ impl FileWatcher {
         }
         // Keep the newest segment files open, so that they can be restored from their descriptors if they are deleted
         // externally. Ignore errors, since the next check reports a missing file.
-        if let Ok(count) = self.directory.stall.activity.track(|| writer.hold_records(state.segments_max)) {
+        if let Ok(count) = writer.hold_records(state.segments_max) {
             state.segment_counts.insert(log.topic_partition().clone(), count);
         }
         None

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use wire::ids::Offset;
 
 use super::condition::Kept;
 use super::queue::Queue;
 use super::{LogError, PartitionError};
+use crate::activity::TrackedGuard;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, PlacementGuard};
 use crate::log::{Log, LogReader, ReadError};
@@ -56,9 +57,8 @@ impl Partition {
         })
     }
 
-    pub(crate) fn log(&self) -> MutexGuard<'_, Option<Log>> {
-        // The holder may be making progress through many files, so the wait is no sign of a stall.
-        self.log.try_lock().unwrap_or_else(|| self.directory.stall.activity.untracked(|| self.log.lock()))
+    pub(crate) fn log(&self) -> TrackedGuard<'_, Option<Log>> {
+        self.directory.stall.activity.lock(&self.log)
     }
 
     pub(crate) fn reader(&self) -> &LogReader {
