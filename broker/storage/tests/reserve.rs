@@ -91,6 +91,24 @@ async fn a_directory_that_recreates_its_ballast_needs_no_more_of_the_shared_spac
 }
 
 #[tokio::test]
+async fn an_online_directory_leaves_the_room_for_a_ballast_that_is_not_written_yet() {
+    let disk = disk(32 * MIB);
+    let paths = ["a", "b"].map(|name| disk.path().join(name));
+    let manager = start(&[&paths[0], &paths[1]]).await;
+    fill(&create_in(&manager, 0, "near").await, 0).await;
+    let faults = disk.faults();
+    faults.add(Rule::new("b", Effect::Hang).on([Operation::Create]).at("b/.plimsoll_ballast")).unwrap();
+    leave_free(&disk, 17 * MIB);
+    assert!(faults.wait_for_hits("b", 1, DEADLINE));
+    wait_for(&manager, 0, State::Online).await;
+
+    leave_free(&disk, 7 * MIB);
+    wait_for(&manager, 0, State::Saturated).await;
+    faults.clear();
+    manager.stop(None).await;
+}
+
+#[tokio::test]
 async fn an_online_directory_follows_one_that_starts_saturated_in_the_same_space() {
     let disk = disk(24 * MIB);
     let paths = ["a", "b"].map(|name| disk.path().join(name));

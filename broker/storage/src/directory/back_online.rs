@@ -107,9 +107,19 @@ impl LogDirectory {
     }
 
     /// Whether this directory could come back online if no other directory shared `space`.
-    pub(super) fn has_room_alone(&self, space: &Space) -> bool {
+    fn has_room_alone(&self, space: &Space) -> bool {
         space.writable_bytes >= self.own_return_bytes()
             && space.free_inodes.is_none_or(|free| free >= self.own_return_inodes())
+    }
+
+    /// The same, counting what a return under way has already taken from `space`.
+    pub(super) fn has_room_to_finish_return(&self, mut space: Space) -> bool {
+        if self.is_online_or_returning() {
+            let rewritten_bytes = self.ballast.rewritten_bytes.load(Ordering::Acquire);
+            space.writable_bytes = space.writable_bytes.saturating_add(rewritten_bytes);
+            space.free_inodes = space.free_inodes.map(|free| free.saturating_add(self.ballast.inodes()));
+        }
+        self.has_room_alone(&space)
     }
 
     /// Writes `meta.properties` if there was no room for it at start-up.

@@ -46,6 +46,8 @@ pub(super) struct Ballast {
     scaled_bytes: AtomicU64,
     /// The size of the reserve, if no whole ballast was released.
     reserve_bytes_max: AtomicU64,
+    /// How far [`hold`](Self::hold) has written the file since its release, with the write under way.
+    pub(super) rewritten_bytes: AtomicU64,
 }
 
 /// Returns the space that [`remove_ballast`] would free on the filesystem containing the path `beside`. This is 0 if
@@ -76,6 +78,7 @@ impl Ballast {
             bytes_per_log: AtomicU64::new(0),
             scaled_bytes: AtomicU64::new(0),
             reserve_bytes_max: u64::MAX.into(),
+            rewritten_bytes: AtomicU64::new(0),
         }
     }
 
@@ -130,7 +133,9 @@ impl Ballast {
         if space.total_bytes > 0 && space.writable_bytes.saturating_add(present_bytes) < size_bytes {
             return Err(FileError::no_space("write to", &self.path()));
         }
-        write(&DiskFile::create(self.path())?, 0, size_bytes)
+        write_announcing(&DiskFile::create(self.path())?, 0, size_bytes, |end| {
+            self.rewritten_bytes.store(end, Ordering::Release)
+        })
     }
 
     /// Removes the saturation marker.
@@ -143,6 +148,7 @@ impl Ballast {
     /// Frees the ballast's space and inodes, and turns its file into the empty saturation marker. The space is
     /// freed before anything needs a descriptor. It can be repeated after an error.
     pub(super) fn release(&self) -> Result<(), FileError> {
+        self.rewritten_bytes.store(0, Ordering::Release);
         self.release_inodes()?;
         match io::rename(&self.path(), &self.marker()) {
             Ok(()) => io::truncate(&self.marker())?,
@@ -184,13 +190,24 @@ impl Ballast {
 }
 
 /// Extends a file with random bytes, so that no filesystem can compress or deduplicate them.
-fn write(file: &DiskFile, mut written_bytes: u64, size_bytes: u64) -> Result<(), FileError> {
+fn write(file: &DiskFile, written_bytes: u64, size_bytes: u64) -> Result<(), FileError> {
+    write_announcing(file, written_bytes, size_bytes, drop)
+}
+
+/// The same, and calls `announce` with the end of each write before it begins.
+fn write_announcing(
+    file: &DiskFile,
+    mut written_bytes: u64,
+    size_bytes: u64,
+    announce: impl Fn(u64),
+) -> Result<(), FileError> {
     let mut random = SmallRng::from_rng(&mut rand::rng());
     let mut chunk = vec![0; CHUNK_BYTES];
     while written_bytes < size_bytes {
         let left_bytes = size_bytes - written_bytes;
         chunk.truncate(usize::try_from(left_bytes).unwrap_or(CHUNK_BYTES));
         random.fill_bytes(&mut chunk);
+        announce(written_bytes + chunk.len() as u64);
         file.write_at(&mut [IoSlice::new(&chunk)], written_bytes)?;
         written_bytes += chunk.len() as u64;
     }

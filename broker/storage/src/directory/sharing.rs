@@ -139,10 +139,8 @@ impl LogDirectory {
         if self.state() == State::Saturated {
             return self.count_shared_reserve();
         }
-        let waiting = self
-            .sharers(State::Saturated)
-            .into_iter()
-            .find(|other| !other.has_room_alone(space) && !other.is_online_or_returning());
+        let waiting =
+            self.sharers(State::Saturated).into_iter().find(|other| !other.has_room_to_finish_return(*space));
         if let Some(other) = waiting {
             self.saturate(&shared_reason(&other.path));
         }
