@@ -149,7 +149,7 @@ async fn a_directory_needs_nothing_while_it_writes_its_ballast() {
     assert!(directory["state"] == "saturated" && directory["needed_bytes"] == 0, "{directory}");
     until("the advice says so", async || {
         let output = log_dirs(cluster.address(1), &["--advise"]).await;
-        String::from_utf8(output.stdout).unwrap().contains("It has room to come back online.")
+        String::from_utf8(output.stdout).unwrap().contains("reports room to come back online.")
     })
     .await;
     disk.faults().clear();

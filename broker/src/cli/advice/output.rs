@@ -91,7 +91,10 @@ impl fmt::Display for BrokerAdvice {
             if state == "saturated" && directory.needed_bytes > 0 {
                 writeln!(f, "It needs {} more to come back online.", bytes(directory.needed_bytes))?;
             } else if directory.has_room_to_return {
-                writeln!(f, "It has room to come back online. Nothing has to be deleted for that.")?;
+                writeln!(
+                    f,
+                    "Its filesystem reports room to come back online. If it stays saturated, see the broker's log."
+                )?;
             }
             if let Some(excess) = directory.excess_bytes.filter(|bytes| *bytes > 0) {
                 writeln!(f, "With {} more it is online and below its high disk watermark.", bytes(excess))?;
