@@ -19,7 +19,12 @@ impl Pressure {
                 partition.is_some_and(|it| it.leader.is_some() && !it.isr.contains(&self.node_id))
             })
         };
-        self.catch_ups.lock().entry(id).or_default().observe(status, is_behind, Instant::now())
+        let now = Instant::now();
+        let has_backlog = self.catch_ups.lock().entry(id).or_default().observe(status, is_behind, now);
+        if has_backlog {
+            self.reliefs.lock().observe_backlog(id, now);
+        }
+        has_backlog
     }
 
     /// Whether a partition lacks `min.insync.replicas` without this directory. Internal topics do not count, because a

@@ -62,6 +62,12 @@ async fn long_commands_destroy_no_more_than_they_say_with_old_high_watermarks() 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
+async fn long_commands_destroy_no_more_than_they_say_after_a_backlog_that_just_fits() {
+    check(4_275_559_263).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn soak_commands_destroy_no_more_than_they_say() {
     let first = u64::from(rand::random::<u32>());
     check_all(first..first + 80).await;
