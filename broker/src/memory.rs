@@ -17,6 +17,9 @@ const BYTES_PER_REPLICA: u64 = 32 << 10;
 /// With this much for each replica, a node still has the memory to start and to delete topics.
 const BYTES_PER_OPEN_LOG: u64 = 24 << 10;
 
+/// Below this budget, the free memory that the allocator keeps is a large part of it.
+const SMALL_BYTES: u64 = 1 << 30;
+
 /// The lowest of the limits on the process's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Budget {
@@ -39,6 +42,14 @@ pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 });
 
 impl Budget {
+    /// Limits the process's memory that holds no data: that of requests yet to arrive, and freed buffers.
+    pub(crate) fn limit_unused_memory(self) {
+        wire::frame::limit_preallocation(self.cache_bytes());
+        if self.bytes < SMALL_BYTES {
+            wire::guard::return_large_buffers();
+        }
+    }
+
     /// The memory allowed for each of these uses: caching log tails, caching remote reads, uploads, replica
     /// fetches, fetch sessions, and share sessions.
     pub(crate) fn cache_bytes(self) -> usize {

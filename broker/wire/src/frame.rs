@@ -20,8 +20,14 @@ const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The process-wide limit on memory preallocated for partly received frames, so that a few large length prefixes
 /// cannot exhaust `RLIMIT_AS`. Above the limit, buffers grow as data arrives, at the cost of copying.
-const PREALLOCATED_BYTES_MAX: usize = 64 << 20;
+static PREALLOCATED_BYTES_MAX: AtomicUsize = AtomicUsize::new(64 << 20);
 static PREALLOCATED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// Lowers the process's limit on memory that is allocated for frames before their bytes arrive. That memory is usually
+/// resident, because the allocator reuses it.
+pub fn limit_preallocation(bytes: usize) {
+    PREALLOCATED_BYTES_MAX.fetch_min(bytes, Ordering::Relaxed);
+}
 
 /// One frame's reservation in [`PREALLOCATED_BYTES`].
 #[derive(Debug)]
@@ -29,7 +35,8 @@ struct Preallocation(usize);
 
 impl Preallocation {
     fn new(bytes: usize) -> Option<Self> {
-        let add = |total: usize| total.checked_add(bytes).filter(|total| *total <= PREALLOCATED_BYTES_MAX);
+        let bytes_max = PREALLOCATED_BYTES_MAX.load(Ordering::Relaxed);
+        let add = |total: usize| total.checked_add(bytes).filter(|total| *total <= bytes_max);
         PREALLOCATED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok().map(|_| Self(bytes))
     }
 }
@@ -142,15 +149,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Returns the buffered start of the frame whose [`length`](Self::length) was just read.
     /// [`read_more`](Self::read_more) reads the rest.
     pub fn begin(&mut self, length: usize) -> BytesMut {
-        if self.buffer.len() >= length {
-            return self.buffer.split_to(length);
-        }
-        self.preallocation = Preallocation::new(length);
-        let capacity = if self.preallocation.is_some() { length } else { length.min(2 * HEAD_BYTES) };
-        let mut frame = BytesMut::with_capacity(capacity);
-        frame.extend_from_slice(&self.buffer);
-        self.buffer.clear();
-        frame
+        self.buffer.split_to(length.min(self.buffer.len()))
     }
 
     /// Reads more of an incomplete frame of `length` bytes.
@@ -158,6 +157,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// # Errors
     /// When the connection breaks or ends first.
     pub async fn read_more(&mut self, frame: &mut BytesMut, length: usize) -> Result<(), FrameError> {
+        // Allocate only now, so that a frame takes no memory while it waits for the server's limit.
+        if frame.capacity() == frame.len() && frame.len() < length {
+            self.grow(frame, length);
+        }
         let left_bytes = length.saturating_sub(frame.len()).min(READ_BYTES_MAX);
         if (&mut self.stream).take(left_bytes as u64).read_buf(frame).await? == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -166,6 +169,19 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             self.preallocation = None;
         }
         Ok(())
+    }
+
+    fn grow(&mut self, frame: &mut BytesMut, length: usize) {
+        self.preallocation = Preallocation::new(length);
+        let capacity =
+            if self.preallocation.is_some() { length } else { length.min(2 * frame.len().max(HEAD_BYTES)) };
+        if frame.len() < 2 * HEAD_BYTES {
+            let head = std::mem::replace(frame, BytesMut::with_capacity(capacity));
+            frame.extend_from_slice(&head);
+        } else {
+            // The frame has its own buffer by now, which can often grow in place.
+            frame.reserve(capacity - frame.len());
+        }
     }
 }
 
@@ -177,6 +193,21 @@ mod tests {
     use tokio::io::AsyncWriteExt as _;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_frame_takes_no_memory_before_it_is_read() {
+        for length in [HEAD_BYTES + 1, 900_000, 65 << 20] {
+            let sent = [&(length as i32).to_be_bytes()[..], &b"abc".repeat(length / 3 + 1)].concat();
+            let mut frames = FrameReader::new(&sent[..], length);
+            assert_eq!(frames.length().await.unwrap(), Some(length));
+            let mut frame = frames.begin(length);
+            assert!(frame.capacity() <= HEAD_BYTES, "{}", frame.capacity());
+            while frame.len() < length {
+                frames.read_more(&mut frame, length).await.unwrap();
+            }
+            assert!(frame == sent[4..4 + length]);
+        }
+    }
 
     #[tokio::test]
     async fn a_frame_reuses_the_memory_of_one_that_was_dropped_during_the_wait() {

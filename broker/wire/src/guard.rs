@@ -40,6 +40,17 @@ pub fn share_heaps() {
     }
 }
 
+/// Makes glibc return freed buffers of 2 MiB or more to the kernel, at the cost of page faults for each new one.
+///
+/// By default it raises that size up to 32 MiB, and each arena then keeps the memory of its largest requests.
+pub fn return_large_buffers() {
+    #[cfg(target_env = "gnu")]
+    for (parameter, bytes) in [(libc::M_MMAP_THRESHOLD, 2 << 20), (libc::M_TRIM_THRESHOLD, 4 << 20)] {
+        // SAFETY: as in `share_heaps`.
+        let _ = unsafe { libc::mallopt(parameter, bytes) };
+    }
+}
+
 fn is_huge(layout: Layout) -> bool {
     // `mmap` guarantees only page alignment, so leave any allocation with a stricter alignment to the system
     // allocator.
