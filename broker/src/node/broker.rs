@@ -268,7 +268,6 @@ async fn open_logs(
     logs.set_io_threads(settings::io_threads(config, levels));
     logs.set_compaction_memory(settings::compaction_memory_bytes(levels));
     storage::log::limit_tail_caches(BUDGET.cache_bytes());
-    BUDGET.limit_unused_memory();
     logs.scale_ballast(settings::ballast_bytes_per_log(&levels.file));
     Ok(logs)
 }
