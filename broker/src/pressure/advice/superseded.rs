@@ -2,8 +2,11 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
+use std::ops::Range;
 
 use wire::batch::{Batch, KeyedRecord};
+
+use super::usage::{CompactionGain, SegmentUsage};
 
 /// The maximum number of keys to track. If a log has more, a random sample of its keys is tracked.
 const KEYS_MAX: usize = 1 << 18;
@@ -63,12 +66,23 @@ impl Superseded {
     }
 
     /// Returns the estimated size of the added records that are superseded by a later record with the same key.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.by_segment().iter().sum::<f64>().round() as u64
+    /// Notes each segment's part in `segments`, unless it has `unread` offsets.
+    pub(crate) fn finish(&self, segments: &mut [SegmentUsage], unread: Range<i64>) -> CompactionGain {
+        let by_segment = self.by_segment();
+        let mut base_offset = 0;
+        for (segment, bytes) in segments.iter_mut().zip(&by_segment) {
+            let has_unread = base_offset.max(unread.start) < segment.next_offset.min(unread.end);
+            segment.superseded_bytes = if has_unread { None } else { Some(bytes.round() as u64) };
+            base_offset = segment.next_offset;
+        }
+        CompactionGain {
+            bytes: by_segment.iter().sum::<f64>().round() as u64,
+            is_lower_bound: !unread.is_empty(),
+        }
     }
 
-    /// The same for each segment. Sampling can make an entry negative.
-    pub(crate) fn by_segment(&self) -> Vec<f64> {
+    /// The superseded bytes of each segment. Sampling can make an entry negative.
+    fn by_segment(&self) -> Vec<f64> {
         let scale = f64::from(self.sampling_bits).exp2();
         let mut superseded = self.seen_bytes.clone();
         for (segment, latest_bytes) in self.latest.values() {
@@ -98,8 +112,16 @@ mod tests {
             batch_bytes = batch.bytes.len() as u64;
             superseded.add(&batch);
         }
-        assert_eq!(superseded.bytes(), 2 * batch_bytes);
+        assert_eq!(superseded.finish(&mut [], 5..5).bytes, 2 * batch_bytes);
         assert_eq!(superseded.by_segment(), [batch_bytes, 0, batch_bytes, 0].map(|bytes| bytes as f64));
+    }
+
+    #[test]
+    fn the_gain_of_a_segment_with_unread_records_is_unknown() {
+        let ends = [10, 20, 30, 40];
+        let mut segments = ends.map(|next_offset| SegmentUsage { next_offset, ..SegmentUsage::default() });
+        assert!(Superseded::new(ends.to_vec()).finish(&mut segments, 15..30).is_lower_bound);
+        assert_eq!(segments.map(|segment| segment.superseded_bytes), [Some(0), None, None, Some(0)]);
     }
 
     #[test]
@@ -109,6 +131,7 @@ mod tests {
             Superseded { seen_bytes: vec![2.0 * keys as f64], ..Superseded::new(Vec::new()) };
         (0..2 * keys).for_each(|record| superseded.track(superseded.hasher.hash_one(record % keys), 0, 1.0));
         assert!(superseded.latest.len() <= KEYS_MAX);
-        assert!(superseded.bytes().abs_diff(keys) < keys / 50, "{} of {keys}", superseded.bytes());
+        let bytes = superseded.finish(&mut [], 0..0).bytes;
+        assert!(bytes.abs_diff(keys) < keys / 50, "{bytes} of {keys}");
     }
 }

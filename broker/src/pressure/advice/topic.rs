@@ -119,15 +119,16 @@ impl TopicAdvisor<'_> {
         let intact = self.here.iter().filter(|replica| replica.damage.is_empty());
         let possible = intact.filter(|replica| !self.need.is_saturated || has_room_to_compact(replica));
         let gains: Vec<_> = possible.filter_map(|replica| replica.compaction).collect();
+        let freed = Freed::bytes(gains.iter().map(|gain| gain.bytes).sum());
         if has_lag {
             advice.notes.push(Note::CompactionLag(self.topic.to_owned()));
         }
         if self.need.is_saturated {
-            let gains = gains.iter().map(|gain| gain.bytes).filter(|bytes| *bytes >= COMPACTION_BYTES_MIN);
-            return advice.work.push(Work::new(WorkKind::Compaction, self.topic, gains.sum()));
+            // Segments that do not fit yet count too, because compacting the others may make room for them. Too high
+            // a figure makes `free` wait longer. Too low a figure would let it delete records during the compaction.
+            return advice.work.push(Work::new(WorkKind::Compaction, self.topic, freed.bytes));
         }
 
-        let freed = Freed::bytes(gains.iter().map(|gain| gain.bytes).sum());
         let remedy =
             Remedy::new(Risk::SupersededRecords, self.topic, Action::Compact(self.partitions()), freed);
         advice
@@ -249,7 +250,8 @@ pub(crate) const fn middle(log: &Range<i64>) -> i64 {
 /// Whether a saturated directory can compact enough segments for a gain that counts.
 fn has_room_to_compact(replica: &ReplicaUsage) -> bool {
     let fitting = replica.segments.iter().filter(|segment| has_room_to_compact_segment(replica, segment));
-    fitting.map(|segment| superseded_bytes(replica, segment)).sum::<u64>() >= COMPACTION_BYTES_MIN
+    let fitting_bytes: u64 = fitting.map(|segment| superseded_bytes(replica, segment)).sum();
+    replica.compaction.is_some_and(|gain| gain.bytes.min(fitting_bytes) >= COMPACTION_BYTES_MIN)
 }
 
 /// Whether it can copy what compaction keeps of a segment.

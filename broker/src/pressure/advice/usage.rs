@@ -109,7 +109,7 @@ pub(crate) struct SegmentUsage {
     /// segments whose positions were asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kept_bytes_max: Option<u64>,
-    /// Its part of the replica's [`CompactionGain`]. `None` from earlier releases.
+    /// Its part of the replica's [`CompactionGain`]. `None` if it was not read whole, and from earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) superseded_bytes: Option<u64>,
 }

@@ -266,8 +266,5 @@ async fn estimate_compaction(
         };
         superseded = tokio::task::spawn_blocking(add).await.ok()?;
     }
-    for (segment, bytes) in segments.iter_mut().zip(superseded.by_segment()) {
-        segment.superseded_bytes = Some(bytes.round() as u64);
-    }
-    Some(CompactionGain { bytes: superseded.bytes(), is_lower_bound: next < end })
+    Some(superseded.finish(segments, next.0..end.0))
 }
