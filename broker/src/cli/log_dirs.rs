@@ -71,7 +71,7 @@ impl<'a> JsonReport<'a> {
     fn new(report: &'a Report, pressure: &'a PressureReport, strays: &'a [StrayLog]) -> Self {
         let Report { broker, directories, damaged, missing_files } = report;
         let directories = directories.iter().map(|directory| {
-            let pressure = pressure.directories.iter().find(|measured| measured.path == directory.path);
+            let pressure = pressure.directory(&directory.path);
             JsonDirectory { directory, pressure: pressure.map(JsonPressure::new) }
         });
         Self { broker: *broker, directories: directories.collect(), damaged, missing_files, strays }

@@ -2,7 +2,7 @@
 //! that are looking for a directory to move a replica to.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
@@ -157,6 +157,10 @@ pub(crate) struct Shortage {
 }
 
 impl PressureReport {
+    pub(crate) fn directory(&self, path: &Path) -> Option<&DirectoryPressure> {
+        self.directories.iter().find(|directory| directory.path == path)
+    }
+
     /// Requests a broker's report. Returns `None` if it lacks the API, as Apache Kafka and older Plimsoll releases
     /// do.
     pub(crate) async fn request(client: &Client) -> anyhow::Result<Option<Self>> {

@@ -41,8 +41,8 @@ impl<'a> BrokerState<'a> {
         let mut report = client.report().await?;
         let pressure = client.shortages().await?;
         for directory in &mut report.directories {
-            let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);
-            if let Some(shortage) = measured.and_then(|measured| measured.shortage) {
+            if let Some(shortage) = pressure.directory(&directory.path).and_then(|measured| measured.shortage)
+            {
                 directory.state = state_during(shortage, &directory.state).to_owned();
             }
         }
@@ -50,7 +50,7 @@ impl<'a> BrokerState<'a> {
     }
 
     pub(super) fn pressure_of(&self, directory: &Directory) -> Option<&DirectoryPressure> {
-        self.pressure.directories.iter().find(|measured| measured.path == directory.path)
+        self.pressure.directory(&directory.path)
     }
 
     pub(super) fn need_of(&self, directory: &Directory) -> Need {

@@ -44,11 +44,9 @@ async fn add_directories(client: &BrokerClient<'_>, broker: &mut Broker) -> anyh
         bail!("broker {} responds at its address", report.broker);
     }
     let pressure = client.pressure().await?;
-    broker.remote_storage = pressure.remote_storage;
-    broker.problems = pressure.problems;
     broker.damaged_replicas = report.damaged.len();
     for directory in report.directories {
-        let measured = pressure.directories.iter().find(|measured| measured.path == directory.path);
+        let measured = pressure.directory(&directory.path);
         let measured = measured.cloned().unwrap_or_default();
         broker.directories.push(Directory {
             path: directory.path,
@@ -63,6 +61,8 @@ async fn add_directories(client: &BrokerClient<'_>, broker: &mut Broker) -> anyh
             inodes: measured.inodes,
         });
     }
+    broker.remote_storage = pressure.remote_storage;
+    broker.problems = pressure.problems;
     Ok(())
 }
 
