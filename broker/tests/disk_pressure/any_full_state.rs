@@ -165,6 +165,7 @@ async fn assert_losses_were_announced(cluster: &Cluster, topic: &Topic) {
 }
 
 async fn check(seed: u64) {
+    // The offset gives seed 3,770,240,474 the first size, which its case needs.
     let value_bytes = VALUE_BYTES[(seed + 1) as usize % VALUE_BYTES.len()];
     let (cluster, mut topics) = reach_full_state(&mut SmallRng::seed_from_u64(seed), value_bytes).await;
     println!("seed {seed}: {topics:?}");
