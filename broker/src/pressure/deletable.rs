@@ -3,13 +3,14 @@
 use std::collections::{HashMap, HashSet};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use storage::{DirectoryStatus, FILES_PER_SEGMENT, LogManager, PartitionLog, PendingDeletions, State};
 use wire::ids::DirectoryId;
 
 use super::Pressure;
 use super::advice::usage::Freed;
+use super::relief::Relief;
 use super::report::{DirectoryPressure, PressureReport, Processed, ProcessedLogs, Shortage};
 
 /// The timeout for measuring the logs' disk usage, so that a slow disk cannot hold up a disk pressure report.
@@ -49,7 +50,9 @@ impl Pressure {
             let status = statuses.iter().find(|it| it.id == Some(directory.id));
             directory.is_saturated |= status.is_some_and(|it| it.state == State::Saturated);
             directory.processed = self.processed(directory);
-            if !directory.is_short() && !status.is_some_and(|it| self.observe_catch_up(directory.id, it)) {
+            if !directory.is_short()
+                && !status.is_some_and(|it| self.observe_relief(directory.id, it).has_backlog)
+            {
                 continue;
             }
             let pending = self.logs.pending_deletions(directory.id).await;
@@ -120,8 +123,7 @@ impl Pressure {
                 )
             }
         };
-        let is_relieved = self.reliefs.lock().observe(last.id, &status, Instant::now());
-        let has_backlog = self.observe_catch_up(last.id, &status);
+        let Relief { is_relieved, has_backlog } = self.observe_relief(last.id, &status);
         Some(Shortage {
             needed_bytes,
             needed_inodes,

@@ -51,8 +51,7 @@ pub(crate) struct Pressure {
     config: Mutex<Option<Arc<PressureConfig>>>,
     directories: watch::Sender<Vec<DirectoryPressure>>,
     throttle: Mutex<ProducerThrottle>,
-    reliefs: Mutex<relief::Reliefs>,
-    catch_ups: Mutex<HashMap<DirectoryId, catch_up::CatchUp>>,
+    reliefs: Mutex<HashMap<DirectoryId, relief::ReliefTracker>>,
     pub(crate) counters: Counters,
 }
 
@@ -85,7 +84,6 @@ impl Pressure {
             directories: watch::Sender::default(),
             throttle: Mutex::default(),
             reliefs: Mutex::default(),
-            catch_ups: Mutex::default(),
             counters: Counters::default(),
         })
     }

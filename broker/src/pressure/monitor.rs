@@ -52,12 +52,11 @@ impl Pressure {
             let topic_bytes = || {
                 by_directory.get_or_insert_with(|| topic_bytes(&self.logs)).remove(&id).unwrap_or_default()
             };
-            self.reliefs.lock().observe(id, &status, Instant::now());
-            self.observe_catch_up(id, &status);
+            self.observe_relief(id, &status);
             let directory =
                 histories.entry(id).or_default().observe(config, &self.logs, id, status, topic_bytes);
             if !directory.is_short() {
-                self.reliefs.lock().forget(id);
+                self.reliefs.lock().entry(id).or_default().observe_room();
             }
             self.logs.set_watermark_bytes(id, directory.watermarks.low_free_bytes);
             directories.push(directory);

@@ -1,75 +1,104 @@
-//! Remembers the directories that have just come back online, so that a second `plimsoll free` does not delete again
+//! Follows a directory from its saturation through its return, so that a second `plimsoll free` does not delete again
 //! for the same shortage.
 
-use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use storage::{DirectoryStatus, State};
-use wire::ids::DirectoryId;
 
-/// A directory counts as relieved for at most this long after it was seen saturated.
-pub(super) const RELIEF_MAX: Duration = Duration::from_secs(3600);
+/// A directory is followed for at most this long after it was seen saturated.
+const RELIEF_MAX: Duration = Duration::from_secs(3600);
 /// The free space in a directory's status may be this old.
 const SPACE_AGE_MAX: Duration = Duration::from_secs(2);
 
-#[derive(Debug, Default)]
-pub(super) struct Reliefs(HashMap<DirectoryId, Relief>);
-
-#[derive(Debug, Default)]
-struct Relief {
-    /// How often the directory had been saturated when it was last observed.
-    saturated_count: u64,
-    /// When it was last seen saturated; `None` once it is no longer relieved.
-    saturated_at: Option<Instant>,
-    /// Its free bytes when it was first seen online after that, with its followers caught up.
-    returned_bytes: Option<u64>,
-    /// When its followers were last seen copying what they had missed.
-    backlog_at: Option<Instant>,
+/// What a directory's last saturation still means for it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Relief {
+    /// It has come back online, and still has half of the space that its followers left when they caught up. One that
+    /// has used more is short for a lasting reason.
+    pub(super) is_relieved: bool,
+    /// It came back online and a follower has been behind ever since, even if it is saturated again.
+    pub(super) has_backlog: bool,
 }
 
-impl Reliefs {
-    /// Ends the relief of a directory that is no longer short of space.
-    pub(super) fn forget(&mut self, id: DirectoryId) {
-        self.0.entry(id).or_default().saturated_at = None;
-    }
+#[derive(Clone, Copy, Debug)]
+enum Phase {
+    /// It is saturated, or its followers copy what they have missed.
+    Behind {
+        /// When it last filled again before they had caught up.
+        refilled_at: Option<Instant>,
+    },
+    /// They are in sync, but its free space may not show their last writes yet.
+    CaughtUp {
+        at: Instant,
+    },
+    Measured {
+        left_bytes: u64,
+    },
+}
 
-    /// Notes that the directory's followers are catching up. The space that they take does not end its relief.
-    pub(super) fn observe_backlog(&mut self, id: DirectoryId, now: Instant) {
-        self.0.entry(id).or_default().backlog_at = Some(now);
-    }
+#[derive(Debug, Default)]
+pub(super) struct ReliefTracker {
+    /// How often the directory had been saturated when it was last observed.
+    saturated_count: u64,
+    /// How often it had come back online when it was last seen saturated.
+    relieved_count: u64,
+    /// When it was last seen saturated, and its phase. `None` once its relief has ended.
+    last: Option<(Instant, Phase)>,
+}
 
-    /// Returns whether the directory has come back online, and still has half of the space that it came back with.
-    /// One that has used more is short for a lasting reason.
-    pub(super) fn observe(&mut self, id: DirectoryId, status: &DirectoryStatus, now: Instant) -> bool {
-        let relief = self.0.entry(id).or_default();
-        let DirectoryStatus { state, saturated_count, usable_bytes, .. } = *status;
-        if state == State::Saturated || saturated_count > relief.saturated_count {
-            *relief = Relief { saturated_count, saturated_at: Some(now), ..Relief::default() };
-        }
-        if state == State::Saturated {
-            return false;
-        }
-        if let Some(at) = relief.backlog_at {
-            relief.returned_bytes = None;
-            if now.duration_since(at) >= SPACE_AGE_MAX {
-                relief.backlog_at = None;
+impl ReliefTracker {
+    /// `is_behind` tells whether a follower in the directory is out of sync.
+    pub(super) fn observe(
+        &mut self,
+        status: &DirectoryStatus,
+        is_behind: impl FnOnce() -> bool,
+        now: Instant,
+    ) -> Relief {
+        let is_recent = |at: Instant| now.duration_since(at) < RELIEF_MAX;
+        let is_saturated = status.state == State::Saturated;
+        if is_saturated || status.saturated_count > self.saturated_count {
+            let refilled_at = match self.last {
+                Some((_, Phase::Behind { .. })) if status.relieved_count > self.relieved_count => Some(now),
+                Some((_, Phase::Behind { refilled_at })) => refilled_at,
+                _ => None,
+            };
+            self.saturated_count = status.saturated_count;
+            self.last = Some((now, Phase::Behind { refilled_at }));
+            if is_saturated {
+                self.relieved_count = status.relieved_count;
+                return Relief { is_relieved: false, has_backlog: refilled_at.is_some_and(is_recent) };
             }
         }
-        let has_half = usable_bytes >= *relief.returned_bytes.get_or_insert(usable_bytes) / 2;
-        relief.saturated_at.take_if(|at| !has_half || now.duration_since(*at) >= RELIEF_MAX);
-        relief.saturated_at.is_some()
+
+        let Some((saturated_at, phase)) = self.last.take() else { return Relief::default() };
+        let phase = match phase {
+            _ if !is_recent(saturated_at) => return Relief::default(),
+            Phase::Behind { .. } if !is_behind() => Phase::CaughtUp { at: now },
+            Phase::CaughtUp { at } if now.duration_since(at) >= SPACE_AGE_MAX => {
+                Phase::Measured { left_bytes: status.usable_bytes }
+            }
+            Phase::Measured { left_bytes } if status.usable_bytes < left_bytes / 2 => {
+                return Relief::default();
+            }
+            unchanged => unchanged,
+        };
+        self.last = Some((saturated_at, phase));
+        Relief { is_relieved: true, has_backlog: matches!(phase, Phase::Behind { .. }) }
+    }
+
+    /// Notes that the directory is not short of space. That ends its relief, unless its followers may yet take the space.
+    pub(super) fn observe_room(&mut self) {
+        if matches!(self.last, Some((_, Phase::Measured { .. }))) {
+            self.last = None;
+        }
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
 
-    pub(in crate::pressure) fn status(
-        state: State,
-        saturated_count: u64,
-        usable_bytes: u64,
-    ) -> DirectoryStatus {
+    fn status(state: State, saturated_count: u64, usable_bytes: u64) -> DirectoryStatus {
         DirectoryStatus {
             id: None,
             path: "/data".into(),
@@ -86,34 +115,61 @@ pub(super) mod tests {
         }
     }
 
+    /// Observes a directory that was saturated once, unseen, and has room with 200 free bytes. Each sample has the
+    /// seconds since the first, the free bytes, and whether a follower is behind.
+    fn are_relieved<const N: usize>(samples: [(u64, u64, bool); N]) -> [bool; N] {
+        let (mut tracker, start) = (ReliefTracker::default(), Instant::now());
+        assert_eq!(tracker.observe(&status(State::Online, 0, 100), || true, start), Relief::default());
+        samples.map(|(seconds, free, is_behind)| {
+            let now = start + Duration::from_secs(seconds);
+            let relief = tracker.observe(&status(State::Online, 1, free), || is_behind, now);
+            if free >= 200 {
+                tracker.observe_room();
+            }
+            relief.is_relieved
+        })
+    }
+
     #[test]
-    fn relief_ends_with_half_of_the_space_or_after_an_hour() {
-        let (mut reliefs, id, now) = (Reliefs::default(), DirectoryId::random(), Instant::now());
-        assert!(!reliefs.observe(id, &status(State::Online, 0, 100), now));
-        assert!(!reliefs.observe(id, &status(State::Saturated, 0, 40), now));
+    fn relief_ends_with_half_of_the_space_with_room_or_after_an_hour() {
         assert_eq!(
-            [100, 50, 49, 100].map(|free| reliefs.observe(id, &status(State::Online, 0, free), now)),
-            [true, true, false, false]
+            are_relieved([(0, 100, false), (2, 100, false), (3, 50, false), (4, 49, false), (5, 100, false)]),
+            [true, true, true, false, false]
         );
-        reliefs.observe(id, &status(State::Saturated, 1, 40), now);
-        assert!(!reliefs.observe(id, &status(State::Online, 1, 100), now + RELIEF_MAX));
+        assert_eq!(are_relieved([(0, 200, false), (2, 200, false), (3, 199, false)]), [true, true, false]);
+        assert_eq!(are_relieved([(0, 100, false), (3600, 100, false)]), [true, false]);
     }
 
     #[test]
     fn only_the_space_used_after_a_backlog_ends_the_relief() {
-        let (mut reliefs, id, now) = (Reliefs::default(), DirectoryId::random(), Instant::now());
-        assert!(reliefs.observe(id, &status(State::Online, 1, 100), now));
-        reliefs.observe_backlog(id, now);
-        assert!(reliefs.observe(id, &status(State::Online, 1, 45), now));
-        assert_eq!(
-            [20, 10, 9].map(|free| reliefs.observe(id, &status(State::Online, 1, free), now + SPACE_AGE_MAX)),
-            [true, true, false]
-        );
+        for (returned, is_backlog_seen) in [(100, true), (100, false), (900, true), (900, false)] {
+            let first = (0, returned, is_backlog_seen);
+            assert_eq!(
+                are_relieved([first, (1, returned, false), (3, 20, false), (4, 10, false), (5, 9, false)]),
+                [true, true, true, true, false]
+            );
+        }
     }
 
     #[test]
-    fn a_directory_is_relieved_even_if_nobody_saw_it_saturated() {
-        let (mut reliefs, id, now) = (Reliefs::default(), DirectoryId::random(), Instant::now());
-        assert!(reliefs.observe(id, &status(State::Online, 1, 100), now));
+    fn a_backlog_lasts_from_the_return_until_no_follower_is_behind() {
+        let start = Instant::now();
+        let mut tracker = ReliefTracker::default();
+        let mut observe = |state, relieved_count, is_behind, hours| {
+            let saturated_count = relieved_count + u64::from(state == State::Saturated);
+            let status = DirectoryStatus { relieved_count, ..status(state, saturated_count, 0) };
+            let relief = tracker.observe(&status, || is_behind, start + hours * RELIEF_MAX);
+            assert!(state == State::Online || !relief.is_relieved);
+            relief.has_backlog
+        };
+        assert!(!observe(State::Saturated, 0, true, 0));
+        assert!(observe(State::Online, 1, true, 0));
+        assert!(observe(State::Saturated, 1, true, 0));
+        assert!(!observe(State::Saturated, 1, true, 1));
+        assert!(observe(State::Saturated, 2, true, 1), "nobody saw it online");
+        assert!(!observe(State::Online, 3, false, 1));
+        assert!(!observe(State::Saturated, 3, true, 1));
+        assert!(!observe(State::Online, 4, true, 2));
+        assert!(!observe(State::Saturated, 4, true, 2));
     }
 }

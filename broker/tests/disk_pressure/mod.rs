@@ -14,6 +14,7 @@ mod free_limits;
 mod free_verdicts;
 mod inodes;
 mod moves;
+mod relief;
 pub(crate) mod remedies;
 mod removal;
 mod split_limits;
