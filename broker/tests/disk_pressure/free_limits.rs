@@ -265,6 +265,13 @@ async fn no_run_deletes_for_a_backlog_while_the_leader_has_room() {
     shell.fails("plimsoll free --up-to whole-topic --yes", "of their leaders' records").await;
     assert_eq!(shell.start_offset("t").await, start);
 
+    // Space that returned later would take the leader below its watermark again.
+    until("the leader has deleted the trimmed segments", async || {
+        let files = disk(&cluster, 1).path().join("t-0").read_dir().unwrap();
+        let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        names.filter(|name| name.contains(".log") && name[..20].parse::<i64>().unwrap() <= start).count() == 1
+    })
+    .await;
     leave_free(disk(&cluster, 1), HIGH);
     until_directory(&cluster, 1, 0, "watermark_level", "high").await;
     shell.run("plimsoll free --up-to oldest-records --yes").await;
