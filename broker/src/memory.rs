@@ -42,16 +42,15 @@ pub(crate) static BUDGET: LazyLock<Budget> = LazyLock::new(|| {
 });
 
 impl Budget {
-    /// Limits the process's memory that holds no data: that of requests yet to arrive, and freed buffers.
-    pub(crate) fn limit_unused_memory(self) {
-        wire::frame::limit_preallocation(self.cache_bytes());
+    /// On a small budget, makes the allocator return freed buffers to the kernel.
+    pub(crate) fn limit_freed_memory(self) {
         if self.bytes < SMALL_BYTES {
             wire::guard::return_large_buffers();
         }
     }
 
     /// The memory allowed for each of these uses: caching log tails, caching remote reads, uploads, replica
-    /// fetches, fetch sessions, and share sessions.
+    /// fetches, fetch sessions, share sessions, and requests yet to arrive.
     pub(crate) fn cache_bytes(self) -> usize {
         self.limit(usize::MAX) / 2
     }

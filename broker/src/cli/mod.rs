@@ -219,7 +219,7 @@ fn describe(error: &anyhow::Error) -> String {
 fn block_on(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     raise_file_limit();
     wire::guard::share_heaps();
-    BUDGET.limit_unused_memory();
+    BUDGET.limit_freed_memory();
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
         // With a handler, a write beyond `ulimit -f` fails with EFBIG. Without one, it ends the process silently.
         let _file_size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?;

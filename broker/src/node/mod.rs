@@ -150,6 +150,7 @@ impl Node {
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let security = NodeSecurity::load(&levels, &config, &node).await?;
         tracing::info!(bytes = BUDGET.bytes, limited_by = BUDGET.source, "memory budget");
+        wire::frame::limit_preallocation(BUDGET.cache_bytes());
         let admission =
             Admission::with_overrides(settings::limits(&config), listeners::ip_limits(&config).await);
         metrics.add(SecurityCollector(Arc::clone(&security)));
