@@ -141,6 +141,13 @@ mod tests {
     }
 
     #[test]
+    fn a_directory_that_starts_saturated_is_relieved_by_its_return() {
+        let (mut tracker, now) = (ReliefTracker::default(), Instant::now());
+        tracker.observe(&status(State::Saturated, 0, 0), || false, now);
+        assert!(tracker.observe(&status(State::Online, 0, 100), || false, now).is_relieved);
+    }
+
+    #[test]
     fn only_the_space_used_after_a_backlog_ends_the_relief() {
         for (returned, is_backlog_seen) in [(100, true), (100, false), (900, true), (900, false)] {
             let first = (0, returned, is_backlog_seen);

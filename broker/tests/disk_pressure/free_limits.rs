@@ -15,7 +15,7 @@ const IN_VAIN: &str = "deleting every record would not be enough";
 pub(super) const REFILLS: &str = "it fills again as its replicas catch up";
 
 /// Saturates broker 2, which follows `t`.
-pub(super) async fn saturate_follower(cluster: &Cluster) {
+async fn saturate_follower(cluster: &Cluster) {
     leave_free(disk(cluster, 2), 0);
     until("the follower is saturated", async || {
         drop(cluster.produce("t", "more", RECORD_BYTES).await);
@@ -165,11 +165,11 @@ async fn the_keys_of_a_compacted_topic_go_only_after_the_records_of_a_log() {
     cluster.stop().await;
 }
 
-/// Saturates broker 2, and makes it lack 20 MB of `t`.
-async fn leave_backlog(cluster: &Cluster, segments: usize) {
+/// Saturates broker 2, and makes it lack the last `records` of `t`.
+pub(super) async fn leave_backlog(cluster: &Cluster, segments: usize, records: u64) {
     write(cluster, "t", &[1, 2], segments).await;
     saturate_follower(cluster).await;
-    for _ in 0..80 {
+    for _ in 0..records {
         cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
     }
 }
@@ -186,14 +186,18 @@ async fn refill(cluster: &Cluster, shell: &Shell, topic: &str) -> i64 {
 async fn start_with_backlog() -> (Cluster, Shell) {
     let cluster = start(2).await;
     let shell = Shell::new(cluster.address(1));
-    leave_backlog(&cluster, 16).await;
+    leave_backlog(&cluster, 16, 80).await;
     (cluster, shell)
+}
+
+pub(super) async fn throttle_follower(shell: &Shell) {
+    shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000").await;
+    shell.ok("plimsoll config set topic/t 'follower.replication.throttled.replicas=*'").await;
 }
 
 pub(super) async fn start_with_throttled_backlog() -> (Cluster, Shell) {
     let (cluster, shell) = start_with_backlog().await;
-    shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000").await;
-    shell.ok("plimsoll config set topic/t 'follower.replication.throttled.replicas=*'").await;
+    throttle_follower(&shell).await;
     (cluster, shell)
 }
 
@@ -300,7 +304,7 @@ async fn no_run_deletes_other_topics_for_the_backlog_of_a_hidden_one() {
     let cluster = Cluster::start_with(2, |_| [settings(), authorizer()].concat()).await;
     let shell = Shell::new(cluster.address(1));
     write(&cluster, "visible", &[1, 2], 32).await;
-    leave_backlog(&cluster, 1).await;
+    leave_backlog(&cluster, 1, 80).await;
     let start = refill(&cluster, &shell, "visible").await;
     shell.ok("plimsoll acl add --principal User:other --operation all --topic t").await;
 
@@ -315,7 +319,7 @@ async fn no_run_deletes_for_a_backlog_because_another_partition_has_no_leader() 
     let shell = Shell::new(cluster.address(1));
     write(&cluster, "side", &[3, 2], 1).await;
     shell.ok("plimsoll hold reassignment").await;
-    leave_backlog(&cluster, 16).await;
+    leave_backlog(&cluster, 16, 80).await;
     let start = refill(&cluster, &shell, "t").await;
     cluster.until_partition("the follower is not in sync", "side", |it| it.isr_nodes.len() == 1).await;
     cluster.stop_member(3).await;

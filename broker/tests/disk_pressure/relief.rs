@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::free_limits::saturate_follower;
+use super::free_limits::{leave_backlog, throttle_follower};
 use super::support::*;
 use crate::cluster::until;
 use crate::commands::shell::Shell;
@@ -25,14 +25,9 @@ async fn check(seed: u64) {
 
     let cluster = start(2).await;
     let shell = Shell::new(cluster.address(1));
-    write(&cluster, "t", &[1, 2], 32).await;
-    saturate_follower(&cluster).await;
-    for _ in 0..backlog {
-        cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;
-    }
+    leave_backlog(&cluster, 32, backlog).await;
     if is_throttled {
-        shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000").await;
-        shell.ok("plimsoll config set topic/t 'follower.replication.throttled.replicas=*'").await;
+        throttle_follower(&shell).await;
     }
     leave_free(disk(&cluster, 2), left_bytes + backlog * RECORD_BYTES as u64);
     until_directory(&cluster, 2, 0, "state", "online").await;
