@@ -127,7 +127,8 @@ fn the_earlier_of_two_mappings_gets_the_space() {
 #[test]
 fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
     const LARGE: usize = 6 * LENGTH;
-    for (name, threads) in [("other", 1), ("mapped", 1), ("other", 6), ("other", 24), ("mapped", 24)] {
+    let writers = [("other", 1), ("mapped", 1), ("other", 6), ("other", 24), ("mapped", 24)];
+    for ((name, threads), syncs) in writers.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let fixture = Fixture::new();
         fixture.mount(&["--quota", "4MiB"]);
         let other = File::create_new(fixture.mountpoint().join("other")).unwrap();
@@ -145,7 +146,13 @@ fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
         let bytes = unsafe { std::slice::from_raw_parts_mut(large.cast::<u8>(), LARGE) };
         std::thread::scope(|scope| {
             for part in bytes.chunks_mut(LARGE / threads) {
-                scope.spawn(|| part.fill(2));
+                scope.spawn(|| {
+                    part.fill(2);
+                    if syncs {
+                        // It fails once the disk is full.
+                        let _ = file.sync_data();
+                    }
+                });
             }
         });
 
@@ -153,7 +160,7 @@ fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
         let _ = stored.sync();
         let written = std::fs::read(fixture.backing().join("mapped")).unwrap();
         let lost = written[..LENGTH].iter().filter(|byte| **byte != 1).count();
-        assert_eq!(lost, 0, "{threads} threads stored to {name}");
+        assert_eq!(lost, 0, "{threads} threads stored to {name}, syncs: {syncs}");
         // SAFETY: nothing uses the mapping afterwards.
         unsafe { munmap(large, LARGE) }.unwrap();
     }

@@ -81,8 +81,10 @@ struct Planned {
     plan: Option<Plan>,
     caching: Caching,
     observation: Option<Observation>,
-    /// The files whose mappings must be written back before the call takes space or caches holes.
+    /// The files whose mappings must be written back before the call takes space.
     mapped_at_risk: Vec<InodeId>,
+    /// Whether the call caches holes for which there may be no space.
+    needs_admission: bool,
     /// Whether the call writes back stores that precede a power loss. No rule applies to it.
     is_collected: bool,
 }
@@ -282,8 +284,16 @@ impl Server {
         let is_collected = is_writeback && self.kernel.is_collecting_stores();
         let (plan, caching) =
             if is_collected { (None, Caching::Nothing) } else { self.faults.plan(&call, &target) };
-        let mut planned =
-            Planned { call, id, plan, caching, observation: None, mapped_at_risk: Vec::new(), is_collected };
+        let mut planned = Planned {
+            call,
+            id,
+            plan,
+            caching,
+            observation: None,
+            mapped_at_risk: Vec::new(),
+            needs_admission: false,
+            is_collected,
+        };
         if self.kernel.observers.is_observed() {
             let (observation, effects) = self.kernel.observers.begin(&call, &target);
             planned.observation = Some(observation);
@@ -303,10 +313,8 @@ impl Server {
         } else if call.operation == Operation::Read && transfer == Transfer::Paging {
             // A page fault can hold its address space locked, and an eviction needs that lock to start threads.
             let is_own = || crate::process::of_thread(call.thread) == Some(std::process::id());
-            let at_risk = self.volume.mapped_files_before_read(id, blocks_of(call.offset, call.length));
-            if !at_risk.is_empty() && !is_own() {
-                planned.mapped_at_risk = at_risk;
-            }
+            planned.needs_admission =
+                self.volume.needs_admission(id, blocks_of(call.offset, call.length)) && !is_own();
         }
         planned
     }
@@ -320,8 +328,9 @@ impl Server {
         reply: R,
         operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T> + Send + 'static,
     ) {
-        let needs_thread =
-            planned.plan.as_ref().is_some_and(Plan::needs_thread) || !planned.mapped_at_risk.is_empty();
+        let needs_thread = planned.plan.as_ref().is_some_and(Plan::needs_thread)
+            || !planned.mapped_at_risk.is_empty()
+            || planned.needs_admission;
         if !needs_thread && let Some(_permit) = self.workers.inline_permit(may_block) {
             return serve_now(&self.kernel, &self.faults, planned, reply, operation);
         }
@@ -335,7 +344,7 @@ impl Server {
 fn serve_now<T, R: SendReply<T>>(
     kernel: &Kernel,
     faults: &Faults,
-    Planned { call, id, plan, caching, observation, mapped_at_risk, is_collected }: Planned,
+    Planned { call, id, plan, caching, observation, mapped_at_risk, needs_admission, is_collected }: Planned,
     mut reply: R,
     operation: impl FnOnce(&Volume, &mut R, Option<&Plan>) -> Result<T>,
 ) {
@@ -346,6 +355,9 @@ fn serve_now<T, R: SendReply<T>>(
             kernel
                 .volume()
                 .write_back_mapped(&mapped_at_risk, Some((id, blocks_of(call.offset, call.length))));
+        }
+        if needs_admission {
+            kernel.volume().admit_read(id, call.offset, call.length);
         }
         run(kernel.volume(), |volume| match !is_collected && faults.has_no_power(&call) {
             true => Err(Errno::IO),

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::{InodeId, Volume};
 use crate::quota::{BLOCK_BYTES, Extents, blocks_of};
 
-/// The space that concurrent writes may take between the decision about one write and its allocation.
+/// The space that concurrent calls may take between the decision about one call and its effect.
 const MARGIN_BLOCKS: u64 = (8 << 20) / BLOCK_BYTES;
 
 /// The number of reads of holes that evict nothing after one that did. An instruction can need two pages at once, and
@@ -34,8 +34,8 @@ pub(super) struct Mapped {
     /// The number of blocks in `files`, which a write reads without the lock.
     blocks: AtomicU64,
     last_age: AtomicU64,
-    /// How many of [`READS_BETWEEN_EVICTIONS`] are left.
-    exempt_reads: AtomicU64,
+    /// How many of [`READS_BETWEEN_EVICTIONS`] are left. It stays locked while a read is admitted.
+    exempt_reads: Mutex<u64>,
     evict: OnceLock<Box<Evict>>,
 }
 
@@ -46,7 +46,7 @@ struct File {
     cached: Extents,
     /// The blocks that are being evicted. They still count, so that a concurrent write waits for them too.
     leaving: Extents,
-    /// The blocks that did not fit when they were cached. Reads go on during an eviction, so these are written last.
+    /// The blocks that did not fit when they were cached. Some reads cannot wait for an eviction, so these are written last.
     excess: Extents,
     evictions: usize,
 }
@@ -54,6 +54,10 @@ struct File {
 impl File {
     fn blocks(&self) -> u64 {
         self.cached.blocks() + self.leaving.blocks()
+    }
+
+    fn overlaps(&self, blocks: &Range<u64>) -> bool {
+        blocks.clone().any(|block| self.cached.contains(block) || self.leaving.contains(block))
     }
 }
 
@@ -164,27 +168,40 @@ impl Volume {
         age.map_or_else(Vec::new, |age| self.mapped.older_than(age))
     }
 
-    /// The files that must be written back before the page cache gets this range of `id`, because stores to all cached
-    /// holes would no longer fit.
-    pub(crate) fn mapped_files_before_read(&self, id: InodeId, blocks: Range<u64>) -> Vec<InodeId> {
+    /// Whether the page cache may get this range of `id` only after [`Self::admit_read`].
+    pub(crate) fn needs_admission(&self, id: InodeId, blocks: Range<u64>) -> bool {
+        self.exceeds_free_space(id, blocks, MARGIN_BLOCKS)
+    }
+
+    /// Writes back all cached holes, if stores to them and to this range would not fit. Other reads wait meanwhile,
+    /// because a sync of their stores would take the space first. See [`Self::write_back_mapped`] for the caller's duties.
+    pub(crate) fn admit_read(&self, id: InodeId, offset: u64, length: u64) {
+        let blocks = blocks_of(offset, length);
+        let is_known = self.mapped.files.lock().get(&id).is_some_and(|file| file.overlaps(&blocks));
+        // An eviction may be waiting for the known pages, which the kernel has locked for this read.
+        let admission = &self.mapped.exempt_reads;
+        let guard = if is_known { admission.try_lock() } else { Some(admission.lock()) };
+        let Some(mut exempt_reads) = guard else { return };
+
+        if *exempt_reads > 0 {
+            *exempt_reads -= 1;
+        } else if self.exceeds_free_space(id, blocks.clone(), 0) {
+            self.write_back_mapped(&self.mapped.older_than(u64::MAX), Some((id, blocks)));
+            *exempt_reads = READS_BETWEEN_EVICTIONS;
+        }
+        self.note_cached(id, offset, length);
+    }
+
+    /// Whether the holes of this range, the cached ones and the margin need more than the free space.
+    fn exceeds_free_space(&self, id: InodeId, blocks: Range<u64>, margin_blocks: u64) -> bool {
         let cached = self.mapped.blocks.load(Ordering::Acquire);
         if cached == 0 {
-            return Vec::new();
+            return false;
         }
         let wanted = self.count_to_allocate(id, blocks);
-        if wanted == 0 {
-            return Vec::new();
-        }
-        let exempt = &self.mapped.exempt_reads;
-        if exempt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
-            return Vec::new();
-        }
         // On a disk that is full already, a writeback would only lose data for which space may come back.
-        if self.free_blocks_for(id).is_none_or(|free| free == 0 || free >= cached + wanted) {
-            return Vec::new();
-        }
-        exempt.store(READS_BETWEEN_EVICTIONS, Ordering::Relaxed);
-        self.mapped.older_than(u64::MAX)
+        wanted > 0
+            && self.free_blocks_for(id).is_some_and(|free| free > 0 && free < cached + wanted + margin_blocks)
     }
 
     fn count_to_allocate(&self, id: InodeId, blocks: Range<u64>) -> u64 {
