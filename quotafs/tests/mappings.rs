@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::Barrier;
 
 use quotafs::fault::{Effect, Rule};
 use quotafs::quota::Limits;
@@ -25,14 +26,18 @@ struct Stored {
 
 impl Stored {
     fn new(path: &Path) -> std::io::Result<Self> {
+        let stored = Self::unfilled(path)?;
+        stored.fill(1);
+        Ok(stored)
+    }
+
+    fn unfilled(path: &Path) -> std::io::Result<Self> {
         let file = File::options().read(true).write(true).create_new(true).open(path)?;
         file.set_len(LENGTH as u64)?;
         let access = ProtFlags::READ | ProtFlags::WRITE;
         // SAFETY: the kernel chooses an address that nothing else uses.
         let address = unsafe { mmap(std::ptr::null_mut(), LENGTH, access, MapFlags::SHARED, &file, 0) }?;
-        let stored = Self { file, address };
-        stored.fill(1);
-        Ok(stored)
+        Ok(Self { file, address })
     }
 
     fn fill(&self, byte: u8) {
@@ -163,6 +168,36 @@ fn an_earlier_store_gets_the_space_whichever_range_was_read_first() {
         assert_eq!(lost, 0, "{threads} threads stored to {name}, syncs: {syncs}");
         // SAFETY: nothing uses the mapping afterwards.
         unsafe { munmap(large, LARGE) }.unwrap();
+    }
+}
+
+#[test]
+fn an_earlier_store_gets_the_space_from_many_files_with_dropped_pages() {
+    for (threads, pages_read) in [(6, 8), (100, 1)] {
+        let fixture = Fixture::new();
+        fixture.mount(&["--quota", "4MiB"]);
+        let barrier = &Barrier::new(threads + 1);
+        let stored = std::thread::scope(|scope| {
+            for number in 0..threads {
+                let path = fixture.mountpoint().join(number.to_string());
+                scope.spawn(move || {
+                    let later = Stored::unfilled(&path).unwrap();
+                    for page in 0..pages_read {
+                        later.file.read_exact_at(&mut [0], page * MIB / pages_read).unwrap();
+                    }
+                    fadvise(&later.file, 0, None, Advice::DontNeed).unwrap();
+                    barrier.wait();
+                    barrier.wait();
+                    later.fill(2);
+                });
+            }
+            barrier.wait();
+            let stored = Stored::new(&fixture.mountpoint().join("mapped"));
+            barrier.wait();
+            stored.unwrap()
+        });
+        println!("{threads} threads have stored and synced");
+        stored.assert_survives(1);
     }
 }
 

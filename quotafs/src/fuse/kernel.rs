@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::durability::{Loss, Survives, Survivors};
 use crate::quota::BLOCK_BYTES;
 use crate::trace::{Observers, Trace};
-use crate::volume::{CrashError, InodeId, Numbers, Volume};
+use crate::volume::{CrashError, InodeId, Numbers, Volume, WaitingReads};
 
 /// An invalidation that takes longer than this is assumed to be blocked by a hung call on the inode.
 pub(super) const INVALIDATE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,9 +48,9 @@ impl Kernel {
         let _ = self.notifier.set(notifier);
         // The reference is weak, because the volume can outlive its mount.
         let notifier = Arc::downgrade(&self.notifier);
-        self.volume.evict_with(move |blocks| {
+        self.volume.evict_with(move |blocks, waiting| {
             if let Some(notifier) = notifier.upgrade() {
-                evict(notifier, blocks);
+                evict(notifier, blocks, waiting);
             }
         });
     }
@@ -204,20 +204,19 @@ impl Kernel {
 }
 
 /// Writes back and evicts the cached pages of these blocks. If a hung call blocks that, it goes on in the background.
-fn evict(notifier: Arc<OnceLock<Notifier>>, blocks: Vec<(InodeId, Range<u64>)>) {
+fn evict(notifier: Arc<OnceLock<Notifier>>, blocks: Vec<(InodeId, Range<u64>)>, waiting: Arc<WaitingReads>) {
     let (progress, steps) = channel();
     let work = move || {
         let Some(notifier) = notifier.get() else { return };
         for (inode, run) in blocks {
             for first in run.clone().step_by(EVICT_BLOCKS as usize) {
-                let length = (run.end - first).min(EVICT_BLOCKS) * BLOCK_BYTES;
                 // Ignore errors: `ENOENT` means that the kernel has already evicted the inode, and a send error that
                 // the caller has stopped waiting.
-                let _ = notifier.inval_inode(
-                    INodeNo(inode.0),
-                    (first * BLOCK_BYTES).cast_signed(),
-                    length.cast_signed(),
-                );
+                waiting.evict_others(inode, first..run.end.min(first + EVICT_BLOCKS), |part| {
+                    let (offset, length) = (part.start * BLOCK_BYTES, (part.end - part.start) * BLOCK_BYTES);
+                    let _ =
+                        notifier.inval_inode(INodeNo(inode.0), offset.cast_signed(), length.cast_signed());
+                });
                 let _ = progress.send(());
             }
         }

@@ -30,7 +30,7 @@ use rustix::io::Errno;
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
 use crate::quota::blocks_of;
 use crate::trace::Observation;
-use crate::volume::{InodeId, Result, Volume};
+use crate::volume::{InodeId, Result, Volume, WAITING_READS_MAX};
 pub(crate) use kernel::Kernel;
 use reply::SendReply;
 pub(crate) use sync_scope::is_in_write;
@@ -39,8 +39,10 @@ use workers::Workers;
 
 /// The maximum size of a FUSE write request under the kernel's default `max_pages_limit`.
 pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
-/// The maximum number of pending background requests: readahead and asynchronous I/O.
-const BACKGROUND_MAX: u16 = 64;
+/// The maximum number of pending background requests: readahead, writeback and asynchronous I/O.
+const BACKGROUND_MAX: u16 = WAITING_READS_MAX + 64;
+/// Above this number of background requests, the kernel omits optional readahead and writeback.
+const CONGESTION_THRESHOLD: u16 = 48;
 
 /// The FUSE capabilities to request if the kernel supports them.
 ///
@@ -209,6 +211,7 @@ impl Server {
         // Ignore errors: if a setting is rejected, its default applies.
         let _ = config.set_max_write(WRITE_BYTES_MAX);
         let _ = config.set_max_background(BACKGROUND_MAX);
+        let _ = config.set_congestion_threshold(CONGESTION_THRESHOLD);
     }
 
     /// Serve a request.

@@ -8,13 +8,13 @@
 
 use std::fmt;
 use std::ops::Range;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use foldhash::HashMap;
 use parking_lot::Mutex;
 
-use super::{InodeId, Volume};
+use super::{InodeId, Volume, WaitingReads};
 use crate::quota::{BLOCK_BYTES, Extents, blocks_of};
 
 /// The space that concurrent calls may take between the decision about one call and its effect.
@@ -25,7 +25,7 @@ const MARGIN_BLOCKS: u64 = (8 << 20) / BLOCK_BYTES;
 const READS_BETWEEN_EVICTIONS: u64 = 4;
 
 /// Makes the kernel write back and evict these blocks, in this order.
-type Evict = dyn Fn(Vec<(InodeId, Range<u64>)>) + Send + Sync;
+type Evict = dyn Fn(Vec<(InodeId, Range<u64>)>, Arc<WaitingReads>) + Send + Sync;
 
 /// The cached blocks whose writeback would need space.
 #[derive(Default)]
@@ -36,6 +36,7 @@ pub(super) struct Mapped {
     last_age: AtomicU64,
     /// How many of [`READS_BETWEEN_EVICTIONS`] are left. It stays locked while a read is admitted.
     exempt_reads: Mutex<u64>,
+    waiting: Arc<WaitingReads>,
     evict: OnceLock<Box<Evict>>,
 }
 
@@ -54,10 +55,6 @@ struct File {
 impl File {
     fn blocks(&self) -> u64 {
         self.cached.blocks() + self.leaving.blocks()
-    }
-
-    fn overlaps(&self, blocks: &Range<u64>) -> bool {
-        blocks.clone().any(|block| self.cached.contains(block) || self.leaving.contains(block))
     }
 }
 
@@ -100,7 +97,10 @@ impl Mapped {
 
 impl Volume {
     /// Sets how the volume has pages evicted from the kernel's cache.
-    pub(crate) fn evict_with(&self, evict: impl Fn(Vec<(InodeId, Range<u64>)>) + Send + Sync + 'static) {
+    pub(crate) fn evict_with(
+        &self,
+        evict: impl Fn(Vec<(InodeId, Range<u64>)>, Arc<WaitingReads>) + Send + Sync + 'static,
+    ) {
         // `set` cannot fail: a volume is mounted only once.
         let _ = self.mapped.evict.set(Box::new(evict));
     }
@@ -177,19 +177,16 @@ impl Volume {
     /// because a sync of their stores would take the space first. See [`Self::write_back_mapped`] for the caller's duties.
     pub(crate) fn admit_read(&self, id: InodeId, offset: u64, length: u64) {
         let blocks = blocks_of(offset, length);
-        let is_known = self.mapped.files.lock().get(&id).is_some_and(|file| file.overlaps(&blocks));
-        // An eviction may be waiting for the known pages, which the kernel has locked for this read.
-        let admission = &self.mapped.exempt_reads;
-        let guard = if is_known { admission.try_lock() } else { Some(admission.lock()) };
-        let Some(mut exempt_reads) = guard else { return };
-
-        if *exempt_reads > 0 {
-            *exempt_reads -= 1;
-        } else if self.exceeds_free_space(id, blocks.clone(), 0) {
-            self.write_back_mapped(&self.mapped.older_than(u64::MAX), Some((id, blocks)));
-            *exempt_reads = READS_BETWEEN_EVICTIONS;
-        }
-        self.note_cached(id, offset, length);
+        self.mapped.waiting.wait_if_safe(id, blocks.clone(), || {
+            let mut exempt_reads = self.mapped.exempt_reads.lock();
+            if *exempt_reads > 0 {
+                *exempt_reads -= 1;
+            } else if self.exceeds_free_space(id, blocks, 0) {
+                self.write_back_all_mapped();
+                *exempt_reads = READS_BETWEEN_EVICTIONS;
+            }
+            self.note_cached(id, offset, length);
+        });
     }
 
     /// Whether the holes of this range, the cached ones and the margin need more than the free space.
@@ -253,7 +250,7 @@ impl Volume {
             pages.extend(self.blocks_to_allocate(id, run).into_iter().map(|blocks| (id, blocks)));
         }
         if !pages.is_empty() {
-            evict(pages);
+            evict(pages, Arc::clone(&self.mapped.waiting));
         }
 
         for &id in files {

@@ -25,6 +25,7 @@ mod scan;
 mod space;
 mod umask;
 mod verify;
+mod waiting_reads;
 mod xfs;
 
 use std::ffi::OsStr;
@@ -58,6 +59,7 @@ pub(crate) use measure::extents as allocated_extents;
 pub(crate) use numbers::{Copied, Numbers};
 pub use space::{Directory, Filesystem, Status};
 pub use verify::{Drift, Verification};
+pub(crate) use waiting_reads::{WAITING_READS_MAX, WaitingReads};
 
 /// The result of an operation. The errno is returned to the calling program.
 pub type Result<T> = std::result::Result<T, Errno>;
