@@ -1,10 +1,12 @@
 //! Configures a librdkafka producer, and records its delivery reports.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::message::Message as _;
@@ -65,19 +67,60 @@ impl Load {
         for (key, value) in &self.client {
             config.set(key, value);
         }
-        config.create_with_context(Deliveries(Arc::clone(shared))).context("making a producer")
+        let deliveries = Deliveries { shared: Arc::clone(shared), pending: Mutex::default() };
+        config.create_with_context(deliveries).context("making a producer")
     }
 }
 
-/// Handles librdkafka's delivery reports. Each record's opaque (user data) value holds its send time in microseconds.
-pub(super) struct Deliveries(Arc<Shared>);
+/// A record that the client has taken, and has not reported on.
+pub(super) struct Pending {
+    pub(super) stamp: Stamp,
+    pub(super) partition: i32,
+    pub(super) sent_at: Duration,
+}
+
+/// Adds each record of one client to the history, at its delivery report or when the client closes.
+pub(super) struct Deliveries {
+    shared: Arc<Shared>,
+    /// By sequence number.
+    pending: Mutex<BTreeMap<u64, Pending>>,
+}
+
+impl Deliveries {
+    /// Must be called before the client is next polled.
+    pub(super) fn expect_report(&self, record: Pending) {
+        self.pending.lock().insert(record.stamp.id.sequence, record);
+    }
+
+    fn record(&self, Pending { stamp, partition, sent_at }: Pending, outcome: Outcome) {
+        if matches!(outcome, Outcome::Acknowledged { .. }) {
+            self.shared.acknowledged.fetch_add(1, Ordering::Relaxed);
+        }
+        let sent = Sent { stamp, partition, outcome, sent_at, done_at: self.shared.clock.now() };
+
+        let mut log = self.shared.sent.lock();
+        log.push(&sent);
+        if log.is_full() {
+            self.shared.stop.store(true, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Deliveries {
+    /// A closing client waits only half a second for its last reports, and the broker may have those records.
+    fn drop(&mut self) {
+        for record in std::mem::take(self.pending.get_mut()).into_values() {
+            self.record(record, Outcome::Unknown { error: "no delivery report".into() });
+        }
+    }
+}
 
 impl ClientContext for Deliveries {}
 
 impl ProducerContext for Deliveries {
-    type DeliveryOpaque = usize;
+    type DeliveryOpaque = ();
 
-    fn delivery(&self, result: &DeliveryResult<'_>, sent_at_us: usize) {
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
         let (message, outcome) = match result {
             // Treat a negative offset as unknown. librdkafka reports one when a retried record is acknowledged
             // without an offset.
@@ -86,23 +129,13 @@ impl ProducerContext for Deliveries {
                 Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) },
             ),
             Err((error, message)) => {
-                self.0.record_error(error);
+                self.shared.record_error(error);
                 (message, Outcome::Unknown { error: error.to_string() })
             }
         };
 
         let Some(stamp) = Stamp::of(message) else { return };
-        if matches!(outcome, Outcome::Acknowledged { .. }) {
-            self.0.acknowledged.fetch_add(1, Ordering::Relaxed);
-        }
-        let sent_at = Duration::from_micros(u64::try_from(sent_at_us).unwrap_or(0));
-        let sent =
-            Sent { stamp, partition: message.partition(), outcome, sent_at, done_at: self.0.clock.now() };
-
-        let mut log = self.0.sent.lock();
-        log.push(&sent);
-        if log.is_full() {
-            self.0.stop.store(true, Ordering::Relaxed);
-        }
+        let Some(record) = self.pending.lock().remove(&stamp.id.sequence) else { return };
+        self.record(record, outcome);
     }
 }

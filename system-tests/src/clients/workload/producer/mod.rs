@@ -186,3 +186,35 @@ impl Drop for Producers {
         join_or_detach(&mut self.workers);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rdkafka::config::ClientConfig;
+    use rdkafka::consumer::{BaseConsumer, Consumer as _};
+    use rdkafka::mocking::MockCluster;
+
+    use super::*;
+    use crate::wait::Probe;
+
+    #[test]
+    fn a_record_without_a_delivery_report_is_in_the_history() {
+        let cluster = MockCluster::new(1).unwrap();
+        cluster.create_topic("t", 1, 1).unwrap();
+        let bootstrap = cluster.bootstrap_servers();
+        let client = vec![("delivery.report.only.error".into(), "true".into())];
+        let load = Load { producers: 1, records_per_second: Some(100), client, ..Load::new("t", 1) };
+        let producers = load.start(&bootstrap, Clock::start()).unwrap();
+
+        let reader: BaseConsumer = ClientConfig::new().set("bootstrap.servers", bootstrap).create().unwrap();
+        let timeout = Duration::from_secs(60);
+        let stored = || reader.fetch_watermarks("t", 0, timeout).unwrap().1;
+        wait::until(timeout, || Ok(Probe::holds(stored() >= 50, || "too few records".into()))).unwrap();
+
+        let written = producers.abandon();
+        let mut sequences: Vec<_> = written.sent.iter().map(|sent| sent.stamp.id.sequence).collect();
+        sequences.sort_unstable();
+        assert_eq!(sequences, Vec::from_iter(0..sequences.len() as u64));
+        assert!(sequences.len() as i64 >= stored());
+        assert_eq!(written.acknowledged(), 0);
+    }
+}

@@ -9,7 +9,7 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, PurgeConfig};
 use rdkafka::util::Timeout;
 
-use super::client::Deliveries;
+use super::client::{Deliveries, Pending};
 use super::{Load, LoadOptions, Shared};
 use crate::clients::workload::history::{Fate, Fates, Outcome, Sent};
 use crate::clients::workload::keys::Keys;
@@ -160,8 +160,8 @@ impl Worker {
         let key = self.keys.key(stamp.id).to_string();
         let partition =
             i32::try_from(sequence % u64::try_from(self.load.partitions.max(1)).unwrap_or(1)).unwrap_or(0);
-        let sent_at_us = usize::try_from(self.shared.clock.now().as_micros()).unwrap_or(0);
-        let record = BaseRecord::with_opaque_to(&self.load.topic, sent_at_us).partition(partition).key(&key);
+        let sent_at = self.shared.clock.now();
+        let record = BaseRecord::to(&self.load.topic).partition(partition).key(&key);
         let mut record = if is_tombstone {
             record.headers(OwnedHeaders::new().insert(Header { key: STAMP_HEADER, value: Some(&value) }))
         } else {
@@ -178,6 +178,7 @@ impl Worker {
             record = refused;
             self.client.poll(POLL);
         }
+        self.client.context().expect_report(Pending { stamp, partition, sent_at });
         self.client.poll(Duration::ZERO);
         self.wait_until_due();
     }
