@@ -4,8 +4,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::ensure;
 
-use super::shared::{fill_every_node, progress};
-use crate::check;
+use super::shared::{check_all_read, fill_every_node, progress};
 use crate::engine::{Run, Scenario, TestContext, Tier};
 use crate::wait::Probe;
 
@@ -57,13 +56,10 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             let consumed: i64 = operator.committed_offsets("billing", "orders")?.values().sum();
             Ok(Probe::holds(u64::try_from(consumed)? >= acknowledged, || format!("{consumed} records")))
         })?;
-        let mut history = session.verify("orders")?;
+        let history = session.verify("orders")?;
         context.step("the group has read every record that was deleted", || {
             ensure!(history.starts == committed, "the partitions start at {:?}", history.starts);
-            history.starts.clear();
-            let anomalies = check::check(&history);
-            ensure!(anomalies.is_empty(), "{:?}", anomalies.first());
-            Ok(())
+            check_all_read(history)
         })
     })
 }

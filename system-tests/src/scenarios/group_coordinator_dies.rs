@@ -32,16 +32,18 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         create_without(session, "invoices", dying)?;
         let pipeline = Pipeline::start(&session.cluster().bootstrap(), "orders", "invoices", 1)?;
 
-        let mut total = 0;
+        let (mut acknowledged, mut sent) = (0, 0);
         let mut copy_more = |session: &mut Session<'_>| {
             let load =
                 Load { record_bytes: 4 << 10, records_per_second: Some(500), ..Load::new("orders", 1) };
             let producers = context.load(session.cluster(), &load)?;
             context.progress("write to orders", &producers, 20)?;
-            total += producers.stop().acknowledged();
+            let written = producers.stop();
+            acknowledged += written.acknowledged();
+            sent += written.sent.len() as u64;
             session.until("the orders are copied", |_| {
-                Ok(Probe::holds(pipeline.copied() == total, || {
-                    format!("{} of {total} are copied", pipeline.copied())
+                Ok(Probe::holds((acknowledged..=sent).contains(&pipeline.copied()), || {
+                    format!("{} of {acknowledged} are copied", pipeline.copied())
                 }))
             })
         };

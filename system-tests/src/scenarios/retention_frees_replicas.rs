@@ -1,9 +1,7 @@
 //! Tests that retention frees space when the disks of all replicas are full and all records are still in active
 //! segments.
 
-use anyhow::ensure;
-
-use super::shared::start_after;
+use super::shared::{check_all_read, start_after};
 use crate::clients::workload::Load;
 use crate::engine::{Run, Scenario, TestContext, Tier};
 
@@ -36,11 +34,9 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         let written = calm.stop();
         start_after(session, "kill", "'leader of flood-0'")?;
         session.step("wait = 'has-space', topic = 'flood'")?;
-        let acknowledged = written.acknowledged();
         // Check explicitly that every acknowledged record was read. `verify` alone could miss a loss here: shortly after
         // a retention change, it accepts missing records that the previous, shorter retention could have deleted.
-        let read = context.verify(session.cluster(), written, Vec::new())?.read.len() as u64;
-        ensure!(read == acknowledged, "{read} of {acknowledged} records are there");
-        Ok(())
+        let history = context.verify(session.cluster(), written, Vec::new())?;
+        check_all_read(history)
     })
 }

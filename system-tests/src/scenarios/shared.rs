@@ -4,7 +4,9 @@ use std::fmt::Display;
 
 use anyhow::Context as _;
 
+use crate::check::check;
 use crate::clients::operator::NewTopic;
+use crate::clients::workload::History;
 use crate::clients::workload::Load;
 use crate::cluster::backend::Skip;
 use crate::cluster::{Cluster, RemoteStore, StoreKind};
@@ -137,4 +139,13 @@ pub(super) fn reports(session: &mut Session<'_>, line: &str) -> anyhow::Result<(
         let found = metrics.lines().find(|it| it.split(' ').next() == line.split(' ').next());
         Ok(Probe::holds(found == Some(line), || format!("{found:?}")))
     })
+}
+
+/// Fails unless every acknowledged record was read, also those below a log start offset.
+pub(super) fn check_all_read(mut history: History) -> anyhow::Result<()> {
+    history.starts.clear();
+    match check(&history).into_iter().next() {
+        Some(anomaly) => Err(anomaly.into()),
+        None => Ok(()),
+    }
 }
