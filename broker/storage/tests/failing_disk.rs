@@ -46,8 +46,9 @@ async fn records_are_acknowledged_once_they_are_synced_where_the_topic_wants_it(
     let log = create(&manager, "topic", LogConfig { flush_messages: 3, ..LogConfig::default() }).await;
     let broken = Rule::new("broken", Effect::Errno(ErrorNumber(Errno::IO)))
         .on([Operation::Fsync, Operation::Fdatasync]);
-    disk.faults().add(broken).unwrap();
+    // The first append syncs the topic id.
     append(&log, 1, 1000).await.unwrap();
+    disk.faults().add(broken).unwrap();
     append(&log, 2, 1000).await.unwrap();
     append(&log, 3, 1000).await.unwrap_err();
     assert_eq!(manager.directories()[0].state, State::Offline);

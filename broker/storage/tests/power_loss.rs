@@ -27,6 +27,8 @@ enum Step {
     },
     /// The directory's checkpoints are written.
     Checkpoint,
+    /// The process is killed, and the page cache stays.
+    Restart,
     PowerLoss {
         survives: Survives,
     },
@@ -40,6 +42,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => Just(Step::Flush),
         1 => (1_i64..6).prop_map(|back| Step::Truncate { back }),
         1 => Just(Step::Checkpoint),
+        1 => Just(Step::Restart),
         1 => survives.prop_map(|survives| Step::PowerLoss { survives }),
     ];
     prop::collection::vec(step, 1..50)
@@ -101,22 +104,34 @@ impl Run {
                 self.synced = self.synced.min(end);
             }
             Step::Checkpoint => self.checkpointed = log.reader().offsets(),
+            Step::Restart => {
+                self.log = None;
+                self.log = Some(self.open());
+            }
             Step::PowerLoss { survives } => self.lose_power(survives),
         }
+    }
+
+    fn open(&self) -> Log {
+        let last_stop = LastStop { clean: false, offsets: self.checkpointed };
+        Log::open(&self.disk.path().join("topic-0"), config(), last_stop, NOW_MS).unwrap()
+    }
+
+    fn has_topic_id(&self) -> bool {
+        let content = fs::read(self.disk.path().join("topic-0/partition.metadata"));
+        content.is_ok_and(|content| content.starts_with(b"version"))
     }
 
     fn lose_power(&mut self, survives: Survives) {
         self.disk.crash(survives).unwrap();
         self.log = None;
         let folder = self.disk.path().join("topic-0");
-        if !folder.exists() {
-            assert_eq!(self.synced, 0, "the folder of synced records is gone");
-            self.written.clear();
+        if !self.has_topic_id() {
+            assert_eq!(self.next, 0, "a log that has taken records has no topic id");
             self.log = Some(Log::create(&folder, TopicId::random(), Offset(0), config(), NOW_MS).unwrap());
             return;
         }
-        let last_stop = LastStop { clean: false, offsets: self.checkpointed };
-        let log = Log::open(&folder, config(), last_stop, NOW_MS).unwrap();
+        let log = self.open();
         assert_whole_batches(&folder);
         let found = numbers(&log);
         assert_eq!(log.reader().end_offset(), Offset(found.len() as i64));
@@ -199,6 +214,24 @@ fn a_log_that_was_truncated_fully_is_empty_after_a_power_loss() {
         run.disk.crash(Survives::Nothing).unwrap();
         assert_eq!(fs::read(run.disk.path().join(format!("topic-0/{offset:020}.log"))).unwrap(), b"");
     }
+}
+
+#[test]
+fn a_new_log_keeps_its_topic_id_from_its_first_append() {
+    let append = || Step::Append { value_bytes: 1 };
+    for steps in [vec![append()], vec![Step::Restart, append(), Step::Flush]] {
+        let mut run = Run::new();
+        steps.into_iter().for_each(|step| run.step(step));
+        run.lose_power(Survives::Nothing);
+    }
+}
+
+#[test]
+fn a_new_log_keeps_its_topic_id_once_it_starts_at_a_later_offset() {
+    let mut run = Run::new();
+    run.log.as_mut().unwrap().truncate_fully_and_start_at(Offset(100), NOW_MS).unwrap();
+    run.disk.crash(Survives::Nothing).unwrap();
+    assert!(run.has_topic_id());
 }
 
 #[test]

@@ -252,11 +252,6 @@ impl ReplicaManager {
                 return None;
             }
         };
-        // A new log syncs its topic id late. If a power loss takes it, the name tells the topic, unless it is reused.
-        let is_name_reused = is_new && self.metadata.borrow().image.removals().was_deleted(&name.topic);
-        if is_name_reused && let Err(error) = log.set_topic_id(id.topic_id).await {
-            tracing::warn!(partition = %name, %error, "cannot write partition.metadata");
-        }
         let is_replacement = self.note_replacement(&log, is_new, wanted).await;
         if let Err(error) = self.logs.restore_lost_offsets(&log).await {
             self.retry_offline(id, assigned, "record the loss of its directory", &error.into()).await;

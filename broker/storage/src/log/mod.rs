@@ -94,9 +94,10 @@ pub struct Log {
     epochs_changed: bool,
     /// Files of deleted segments, and when they were deleted.
     deleted: Vec<(PathBuf, i64)>,
-    /// Whether this process created the partition directory and has not synced it yet. Until then, it holds nothing
-    /// that must survive a crash.
+    /// Whether this process created the log and has flushed no record of it.
     is_new: bool,
+    /// Whether the partition directory and its topic id are known to be durable.
+    is_id_synced: bool,
     /// The damaged ranges as last saved in the `plimsoll.damage` file.
     saved_damage: DamageList,
     /// Whether a `plimsoll.truncated` file may exist. It records a truncation that is not yet checkpointed.

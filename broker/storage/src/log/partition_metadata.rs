@@ -40,7 +40,11 @@ pub(super) fn begin(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
 
 /// Syncs a new directory and its topic id.
 pub(super) fn sync(dir: &Path) -> Result<(), FileError> {
-    DiskFile::open(dir.join(names::PARTITION_METADATA))?.sync()?;
+    match DiskFile::open(dir.join(names::PARTITION_METADATA)) {
+        // A missing file is rebuilt by `save`, which syncs it.
+        Err(error) if io::is_not_found(&error) => {}
+        file => file?.sync()?,
+    }
     io::sync_dir(dir)?;
     dir.parent().map_or(Ok(()), io::sync_dir)
 }

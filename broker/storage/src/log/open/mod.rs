@@ -108,7 +108,7 @@ impl Log {
         let offsets = Offsets { recovery_point: start_offset, start: start_offset, ..Offsets::default() };
         let last_stop = LastStop { clean: true, offsets };
         let opened = Self::open(dir, config, last_stop, now_ms)?;
-        Ok(Self { is_new: known.is_none(), ..opened })
+        Ok(Self { is_new: known.is_none(), is_id_synced: false, ..opened })
     }
 
     /// Opens the log in `dir`. After an unclean shutdown, every batch from the recovery point onward is verified, and
@@ -175,6 +175,7 @@ impl Log {
         let recovered = view.recovery_point..end_offset;
         let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
         let has_forgotten_producers = view.lacks_start_snapshot;
+        let is_id_synced = view.active.size_bytes() > 0 || !view.older.is_empty();
 
         let mut log = Self {
             dir,
@@ -189,6 +190,7 @@ impl Log {
             epochs_changed,
             deleted: Vec::new(),
             is_new: false,
+            is_id_synced,
             saved_damage,
             is_truncation_noted,
             may_have_local_start,
@@ -246,8 +248,14 @@ impl Log {
         let shared = self.shared.clone();
         let checkpointed = self.checkpointed;
         shared.replace(&opened.shared);
-        *self =
-            Self { shared, checkpointed, is_new: self.is_new, recovered: self.recovered.clone(), ..opened };
+        *self = Self {
+            shared,
+            checkpointed,
+            is_new: self.is_new,
+            is_id_synced: self.is_id_synced,
+            recovered: self.recovered.clone(),
+            ..opened
+        };
         Ok(())
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use crate::FileError;
+use crate::file::SYNC;
 use crate::log::io::{self, DiskFile, account};
 use crate::log::names::{self, Kind};
 use crate::log::segment::Segment;
@@ -56,10 +57,8 @@ impl Log {
             // Save the leader epochs first, because recovery rebuilds only those after the recovery point.
             self.update_epochs()?;
             self.save_unsynced_damage()?;
-            if self.is_new {
-                partition_metadata::sync(&self.dir).inspect_err(|error| self.poison_after(error))?;
-                self.is_new = false;
-            }
+            self.sync_topic_id()?;
+            self.is_new = false;
             self.sync(&segments, recovery_point).inspect_err(|error| self.poison_after(error))?;
             self.shared.write().recovery_point = end_offset;
             self.checkpointed = self.checkpointed.max(end_offset);
@@ -111,6 +110,22 @@ impl Log {
     pub fn close(mut self) -> Result<Offset, FileError> {
         self.finish()?;
         Ok(self.shared.read().end_offset)
+    }
+
+    /// Makes the topic id durable. As in Kafka, this precedes the first append: records that survive a power loss
+    /// without it could be those of a deleted topic with the same name.
+    pub(super) fn sync_topic_id(&mut self) -> Result<(), FileError> {
+        if self.is_id_synced {
+            return Ok(());
+        }
+        if let Err(error) = partition_metadata::sync(&self.dir) {
+            if error.operation == SYNC {
+                self.poison_after(&error);
+            }
+            return Err(error);
+        }
+        self.is_id_synced = true;
+        Ok(())
     }
 
     /// Does the work of [`close`](Self::close), and can be repeated after an error. A saturated directory gets only
