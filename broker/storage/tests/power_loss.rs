@@ -9,6 +9,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use quotafs::QuotaDir;
 use quotafs::durability::Survives;
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 use storage::log::{LastStop, Log, LogConfig, Offsets, Origin};
 use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset, TopicId};
@@ -232,6 +234,20 @@ fn a_new_log_keeps_its_topic_id_once_it_starts_at_a_later_offset() {
     run.log.as_mut().unwrap().truncate_fully_and_start_at(Offset(100), NOW_MS).unwrap();
     run.disk.crash(Survives::Nothing).unwrap();
     assert!(run.has_topic_id());
+}
+
+#[test]
+fn a_lack_of_space_or_descriptors_postpones_the_sync_of_a_topic_id() {
+    for (errno, operation) in [(Errno::NOSPC, Operation::Fsyncdir), (Errno::MFILE, Operation::Open)] {
+        let mut run = Run::new();
+        let path = if operation == Operation::Open { "topic-0/partition.metadata" } else { "topic-0" };
+        let lack = Rule::new("lack", Effect::Errno(ErrorNumber(errno))).on([operation]).at(path);
+        run.disk.faults().add(lack).unwrap();
+        run.step(Step::Append { value_bytes: 1 });
+        run.disk.faults().clear();
+        run.step(Step::Append { value_bytes: 1 });
+        run.lose_power(Survives::Nothing);
+    }
 }
 
 #[test]

@@ -262,7 +262,7 @@ impl Log {
     ) -> Result<(), AppendError> {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         let staged = self.stage(batches, origin)?;
-        self.sync_topic_id()?;
+        self.try_sync_topic_id()?;
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
         let active_offset = self.shared.read().active.base_offset;
         if !fits_index(active_offset, last.header.last_offset()) {

@@ -57,7 +57,7 @@ impl Log {
             // Save the leader epochs first, because recovery rebuilds only those after the recovery point.
             self.update_epochs()?;
             self.save_unsynced_damage()?;
-            self.sync_topic_id()?;
+            self.sync_topic_id().inspect_err(|error| self.poison_after(error))?;
             self.is_new = false;
             self.sync(&segments, recovery_point).inspect_err(|error| self.poison_after(error))?;
             self.shared.write().recovery_point = end_offset;
@@ -113,18 +113,25 @@ impl Log {
     }
 
     /// Makes the topic id durable. As in Kafka, this precedes the first append: records that survive a power loss
-    /// without it could be those of a deleted topic with the same name.
-    pub(super) fn sync_topic_id(&mut self) -> Result<(), FileError> {
-        if self.is_id_synced {
-            return Ok(());
-        }
-        if let Err(error) = partition_metadata::sync(&self.dir) {
-            if error.operation == SYNC {
+    /// without it could be those of a deleted topic with the same name, and are then kept as a stray.
+    ///
+    /// A lack of space or descriptors only postpones it, because a failed sync would take the directory offline.
+    pub(super) fn try_sync_topic_id(&mut self) -> Result<(), FileError> {
+        match self.sync_topic_id() {
+            Err(error) if io::is_full(&error) || io::lacks_descriptors(&error) => Ok(()),
+            Err(error) if error.operation == SYNC => {
                 self.poison_after(&error);
+                Err(error)
             }
-            return Err(error);
+            result => result,
         }
-        self.is_id_synced = true;
+    }
+
+    fn sync_topic_id(&mut self) -> Result<(), FileError> {
+        if !self.is_id_synced {
+            partition_metadata::sync(&self.dir)?;
+            self.is_id_synced = true;
+        }
         Ok(())
     }
 

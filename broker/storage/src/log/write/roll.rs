@@ -134,7 +134,7 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), FileError> {
         if self.shared.read().end_offset < end_offset {
-            self.sync_topic_id()?;
+            self.try_sync_topic_id()?;
             self.shared.write().end_offset = end_offset;
             self.save_damage()?;
             self.roll(now_ms)?;

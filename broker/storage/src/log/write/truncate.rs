@@ -175,7 +175,7 @@ impl Log {
         offset: Offset,
         now_ms: i64,
     ) -> Result<(), FileError> {
-        self.sync_topic_id()?;
+        self.try_sync_topic_id()?;
         let (older, active) = {
             let view = self.shared.read();
             (view.older.clone(), view.active.clone())
