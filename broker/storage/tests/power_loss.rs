@@ -4,17 +4,19 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
+use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use quotafs::QuotaDir;
 use quotafs::durability::Survives;
-use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use quotafs::fault::{Aftermath, Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::log::{LastStop, Log, LogConfig, Offsets, Origin};
 use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{LeaderEpoch, Offset, TopicId};
 
+const TOPIC_ID: &str = "topic-0/partition.metadata";
 const NOW_MS: i64 = 1_700_000_000_000;
 
 #[derive(Clone, Debug)]
@@ -22,6 +24,8 @@ enum Step {
     Append {
         value_bytes: usize,
     },
+    /// An append during which the topic id cannot be synced.
+    AppendLacking(Errno),
     Roll,
     Flush,
     Truncate {
@@ -40,6 +44,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let survives = prop_oneof![Just(Survives::Nothing), any::<u64>().prop_map(Survives::SomeBlocks)];
     let step = prop_oneof![
         10 => (1_usize..6000).prop_map(|value_bytes| Step::Append { value_bytes }),
+        2 => prop::sample::select(&[Errno::NOSPC, Errno::MFILE]).prop_map(Step::AppendLacking),
         1 => Just(Step::Roll),
         2 => Just(Step::Flush),
         1 => (1_i64..6).prop_map(|back| Step::Truncate { back }),
@@ -65,6 +70,9 @@ struct Run {
     cut_off: BTreeMap<usize, Vec<u64>>,
     checkpointed: Offsets,
     next: u64,
+    must_keep_id: bool,
+    /// Whether a fault has postponed the sync of the topic id.
+    is_id_postponed: bool,
     disk: QuotaDir,
 }
 
@@ -74,19 +82,34 @@ impl Run {
         let folder = disk.path().join("topic-0");
         let log = Log::create(&folder, TopicId::random(), Offset(0), config(), NOW_MS).unwrap();
         let (written, cut_off, checkpointed) = Default::default();
-        Self { log: Some(log), written, synced: 0, cut_off, checkpointed, next: 0, disk }
+        Self {
+            log: Some(log),
+            written,
+            synced: 0,
+            cut_off,
+            checkpointed,
+            next: 0,
+            must_keep_id: false,
+            is_id_postponed: false,
+            disk,
+        }
     }
 
     fn step(&mut self, step: Step) {
         let log = self.log.as_mut().unwrap();
         match step {
             Step::Append { value_bytes } => {
-                self.next += 1;
-                let value = [&self.next.to_be_bytes()[..], &vec![7; value_bytes]].concat();
-                let mut batch = BatchBuilder::new(Offset(0));
-                batch.append(NOW_MS, None, Some(&value));
-                log.append_leader(batch.build(), LeaderEpoch(0), Origin::Client, NOW_MS).unwrap();
-                self.written.push(self.next);
+                self.append(value_bytes);
+                self.must_keep_id |= !self.is_id_postponed;
+            }
+            Step::AppendLacking(_) if self.must_keep_id => self.append(1),
+            Step::AppendLacking(errno) => {
+                let operation = if errno == Errno::MFILE { Operation::Open } else { Operation::Fdatasync };
+                let lack = Rule::new("lack", Effect::Errno(ErrorNumber(errno))).on([operation]).at(TOPIC_ID);
+                self.disk.faults().add(lack).unwrap();
+                self.append(1);
+                self.is_id_postponed |= self.disk.faults().wait_for_hits("lack", 1, Duration::ZERO);
+                self.disk.faults().clear();
             }
             Step::Roll => log.roll(NOW_MS).unwrap(),
             Step::Flush => {
@@ -95,6 +118,7 @@ impl Run {
                 self.synced = self.written.len();
                 if has_new {
                     self.cut_off.clear();
+                    self.must_keep_id = true;
                 }
             }
             Step::Truncate { back } => {
@@ -114,13 +138,23 @@ impl Run {
         }
     }
 
+    fn append(&mut self, value_bytes: usize) {
+        self.next += 1;
+        let value = [&self.next.to_be_bytes()[..], &vec![7; value_bytes]].concat();
+        let mut batch = BatchBuilder::new(Offset(0));
+        batch.append(NOW_MS, None, Some(&value));
+        let log = self.log.as_mut().unwrap();
+        log.append_leader(batch.build(), LeaderEpoch(0), Origin::Client, NOW_MS).unwrap();
+        self.written.push(self.next);
+    }
+
     fn open(&self) -> Log {
         let last_stop = LastStop { clean: false, offsets: self.checkpointed };
         Log::open(&self.disk.path().join("topic-0"), config(), last_stop, NOW_MS).unwrap()
     }
 
     fn has_topic_id(&self) -> bool {
-        let content = fs::read(self.disk.path().join("topic-0/partition.metadata"));
+        let content = fs::read(self.disk.path().join(TOPIC_ID));
         content.is_ok_and(|content| content.starts_with(b"version"))
     }
 
@@ -129,8 +163,9 @@ impl Run {
         self.log = None;
         let folder = self.disk.path().join("topic-0");
         if !self.has_topic_id() {
-            assert_eq!(self.next, 0, "a log that has taken records has no topic id");
-            self.log = Some(Log::create(&folder, TopicId::random(), Offset(0), config(), NOW_MS).unwrap());
+            assert!(!self.must_keep_id, "a log that has taken records has no topic id");
+            assert_eq!(self.synced, 0, "synced records have no topic id");
+            *self = Self::new();
             return;
         }
         let log = self.open();
@@ -238,15 +273,30 @@ fn a_new_log_keeps_its_topic_id_once_it_starts_at_a_later_offset() {
 
 #[test]
 fn a_lack_of_space_or_descriptors_postpones_the_sync_of_a_topic_id() {
-    for (errno, operation) in [(Errno::NOSPC, Operation::Fsyncdir), (Errno::MFILE, Operation::Open)] {
+    for errno in [Errno::NOSPC, Errno::MFILE] {
+        for steps in [vec![Step::Append { value_bytes: 1 }], vec![Step::Restart, Step::Flush]] {
+            let mut run = Run::new();
+            run.step(Step::AppendLacking(errno));
+            assert!(run.is_id_postponed);
+            steps.iter().for_each(|step| run.step(step.clone()));
+            run.disk.crash(Survives::Nothing).unwrap();
+            assert!(run.has_topic_id(), "{errno}, then {steps:?}");
+        }
+    }
+}
+
+#[test]
+fn a_topic_id_is_written_again_after_a_failed_sync() {
+    for aftermath in [Aftermath::Clean, Aftermath::Dropped] {
         let mut run = Run::new();
-        let path = if operation == Operation::Open { "topic-0/partition.metadata" } else { "topic-0" };
-        let lack = Rule::new("lack", Effect::Errno(ErrorNumber(errno))).on([operation]).at(path);
-        run.disk.faults().add(lack).unwrap();
-        run.step(Step::Append { value_bytes: 1 });
+        let failure = Rule::new("failure", Effect::FailedSync(aftermath)).on([Operation::Fdatasync]);
+        run.disk.faults().add(failure.at(TOPIC_ID)).unwrap();
+        run.log.as_mut().unwrap().truncate_fully_and_start_at(Offset(100), NOW_MS).unwrap_err();
         run.disk.faults().clear();
-        run.step(Step::Append { value_bytes: 1 });
-        run.lose_power(Survives::Nothing);
+        run.step(Step::Restart);
+        run.append(1);
+        run.disk.crash(Survives::Nothing).unwrap();
+        assert!(run.has_topic_id(), "{aftermath:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! `partition.metadata`: which topic a partition's directory belongs to.
 
+use std::io::IoSlice;
 use std::path::Path;
 
 use wire::ids::TopicId;
@@ -39,14 +40,25 @@ pub(super) fn begin(dir: &Path, topic_id: TopicId) -> Result<(), FileError> {
 }
 
 /// Syncs a new directory and its topic id.
-pub(super) fn sync(dir: &Path) -> Result<(), FileError> {
+pub(super) fn sync(dir: &Path, topic_id: Option<TopicId>) -> Result<(), FileError> {
     match DiskFile::open(dir.join(names::PARTITION_METADATA)) {
         // A missing file is rebuilt by `save`, which syncs it.
         Err(error) if io::is_not_found(&error) => {}
-        file => file?.sync()?,
+        file => sync_file(&file?, topic_id)?,
     }
     io::sync_dir(dir)?;
     dir.parent().map_or(Ok(()), io::sync_dir)
+}
+
+fn sync_file(file: &DiskFile, topic_id: Option<TopicId>) -> Result<(), FileError> {
+    let Err(error) = file.sync() else { return Ok(()) };
+    // A failed fsync may mark the page clean, and the next one would then succeed without writing it.
+    if let Some(topic_id) = topic_id
+        && let Err(error) = file.write_at(&mut [IoSlice::new(content(topic_id).as_bytes())], 0)
+    {
+        tracing::warn!(%error, "cannot write partition.metadata again after a failed sync");
+    }
+    Err(error)
 }
 
 fn content(topic_id: TopicId) -> String {

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::file::SYNC;
+use crate::log::Log;
 use crate::log::io::{self, DiskFile, account};
 use crate::log::names::{self, Kind};
 use crate::log::segment::Segment;
-use crate::log::{Log, partition_metadata};
 
 /// What a closed log has on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,29 +109,6 @@ impl Log {
     pub fn close(mut self) -> Result<Offset, FileError> {
         self.finish()?;
         Ok(self.shared.read().end_offset)
-    }
-
-    /// Makes the topic id durable. As in Kafka, this precedes the first append: records that survive a power loss
-    /// without it could be those of a deleted topic with the same name, and are then kept as a stray.
-    ///
-    /// A lack of space or descriptors only postpones it, because a failed sync would take the directory offline.
-    pub(super) fn try_sync_topic_id(&mut self) -> Result<(), FileError> {
-        match self.sync_topic_id() {
-            Err(error) if io::is_full(&error) || io::lacks_descriptors(&error) => Ok(()),
-            Err(error) if error.operation == SYNC => {
-                self.poison_after(&error);
-                Err(error)
-            }
-            result => result,
-        }
-    }
-
-    fn sync_topic_id(&mut self) -> Result<(), FileError> {
-        if !self.is_id_synced {
-            partition_metadata::sync(&self.dir)?;
-            self.is_id_synced = true;
-        }
-        Ok(())
     }
 
     /// Does the work of [`close`](Self::close), and can be repeated after an error. A saturated directory gets only
