@@ -6,8 +6,7 @@ use anyhow::Context as _;
 
 use crate::check::check;
 use crate::clients::operator::NewTopic;
-use crate::clients::workload::History;
-use crate::clients::workload::Load;
+use crate::clients::workload::{History, Load};
 use crate::cluster::backend::Skip;
 use crate::cluster::{Cluster, RemoteStore, StoreKind};
 use crate::engine::{Run, Session, TestContext};

@@ -118,24 +118,23 @@ impl Drop for Deliveries {
 impl ClientContext for Deliveries {}
 
 impl ProducerContext for Deliveries {
-    type DeliveryOpaque = ();
+    /// The record's sequence number.
+    type DeliveryOpaque = Box<u64>;
 
-    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
-        let (message, outcome) = match result {
+    fn delivery(&self, result: &DeliveryResult<'_>, sequence: Box<u64>) {
+        let outcome = match result {
             // Treat a negative offset as unknown. librdkafka reports one when a retried record is acknowledged
             // without an offset.
-            Ok(message) => (
-                message,
-                Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) },
-            ),
-            Err((error, message)) => {
+            Ok(message) => {
+                Outcome::Acknowledged { offset: Some(message.offset()).filter(|offset| *offset >= 0) }
+            }
+            Err((error, _)) => {
                 self.shared.record_error(error);
-                (message, Outcome::Unknown { error: error.to_string() })
+                Outcome::Unknown { error: error.to_string() }
             }
         };
 
-        let Some(stamp) = Stamp::of(message) else { return };
-        let Some(record) = self.pending.lock().remove(&stamp.id.sequence) else { return };
+        let Some(record) = self.pending.lock().remove(&sequence) else { return };
         self.record(record, outcome);
     }
 }

@@ -161,7 +161,8 @@ impl Worker {
         let partition =
             i32::try_from(sequence % u64::try_from(self.load.partitions.max(1)).unwrap_or(1)).unwrap_or(0);
         let sent_at = self.shared.clock.now();
-        let record = BaseRecord::to(&self.load.topic).partition(partition).key(&key);
+        let record =
+            BaseRecord::with_opaque_to(&self.load.topic, Box::new(sequence)).partition(partition).key(&key);
         let mut record = if is_tombstone {
             record.headers(OwnedHeaders::new().insert(Header { key: STAMP_HEADER, value: Some(&value) }))
         } else {
