@@ -100,7 +100,7 @@ impl Run {
         match step {
             Step::Append { value_bytes } => {
                 self.append(value_bytes);
-                self.must_keep_id |= !self.is_id_postponed;
+                self.must_keep_id = true;
             }
             Step::AppendLacking(_) if self.must_keep_id => self.append(1),
             Step::AppendLacking(errno) => {
@@ -273,8 +273,9 @@ fn a_new_log_keeps_its_topic_id_once_it_starts_at_a_later_offset() {
 
 #[test]
 fn a_lack_of_space_or_descriptors_postpones_the_sync_of_a_topic_id() {
+    let append = || Step::Append { value_bytes: 1 };
     for errno in [Errno::NOSPC, Errno::MFILE] {
-        for steps in [vec![Step::Append { value_bytes: 1 }], vec![Step::Restart, Step::Flush]] {
+        for steps in [vec![append()], vec![Step::Restart, append()], vec![Step::Restart, Step::Flush]] {
             let mut run = Run::new();
             run.step(Step::AppendLacking(errno));
             assert!(run.is_id_postponed);

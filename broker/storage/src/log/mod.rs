@@ -68,7 +68,6 @@ use crate::FileError;
 use read::view::Shared;
 use segment::tail::Tail;
 use state::damage::DamageList;
-use write::topic_id::IdSync;
 
 /// The files that every segment has: its records and two indexes.
 pub const FILES_PER_SEGMENT: u64 = 3;
@@ -97,7 +96,8 @@ pub struct Log {
     deleted: Vec<(PathBuf, i64)>,
     /// Whether this process created the log and has flushed no record of it.
     is_new: bool,
-    id_sync: IdSync,
+    /// Whether the partition directory and its topic id are known to be durable.
+    is_id_synced: bool,
     /// The damaged ranges as last saved in the `plimsoll.damage` file.
     saved_damage: DamageList,
     /// Whether a `plimsoll.truncated` file may exist. It records a truncation that is not yet checkpointed.

@@ -24,7 +24,6 @@ use super::segment::{KeptOpen, Segment, indexer};
 use super::state::damage::{Damage, DamageList};
 use super::state::epoch_rebuild;
 use super::state::producers::Producers;
-use super::write::topic_id::IdSync;
 use super::{Examined, Log, LogConfig, partition_metadata};
 use crate::FileError;
 use evidence::EndEvidence;
@@ -109,7 +108,7 @@ impl Log {
         let offsets = Offsets { recovery_point: start_offset, start: start_offset, ..Offsets::default() };
         let last_stop = LastStop { clean: true, offsets };
         let opened = Self::open(dir, config, last_stop, now_ms)?;
-        Ok(Self { is_new: known.is_none(), id_sync: IdSync::BeforeAppend, ..opened })
+        Ok(Self { is_new: known.is_none(), is_id_synced: false, ..opened })
     }
 
     /// Opens the log in `dir`. After an unclean shutdown, every batch from the recovery point onward is verified, and
@@ -176,7 +175,8 @@ impl Log {
         let recovered = view.recovery_point..end_offset;
         let epochs_changed = Some(&view.epochs) != saved_epochs.as_ref();
         let has_forgotten_producers = view.lacks_start_snapshot;
-        let id_sync = IdSync::of_opened(&view);
+        // Only a flush proves it, because an append may have postponed the sync.
+        let is_id_synced = view.recovery_point > view.start_offset;
 
         let mut log = Self {
             dir,
@@ -191,7 +191,7 @@ impl Log {
             epochs_changed,
             deleted: Vec::new(),
             is_new: false,
-            id_sync,
+            is_id_synced,
             saved_damage,
             is_truncation_noted,
             may_have_local_start,
@@ -253,7 +253,7 @@ impl Log {
             shared,
             checkpointed,
             is_new: self.is_new,
-            id_sync: self.id_sync,
+            is_id_synced: self.is_id_synced,
             recovered: self.recovered.clone(),
             ..opened
         };

@@ -10,6 +10,6 @@ mod invariants;
 mod roll;
 mod snapshots;
 pub(super) mod start_offset;
-pub(super) mod topic_id;
+mod topic_id;
 mod truncate;
 pub(super) mod validate;

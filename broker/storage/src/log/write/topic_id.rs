@@ -5,37 +5,12 @@
 
 use crate::FileError;
 use crate::file::SYNC;
-use crate::log::read::view::View;
 use crate::log::{Log, io, partition_metadata};
-
-/// When the partition directory and its topic id must be synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::log) enum IdSync {
-    BeforeAppend,
-    /// An earlier process synced them before its first append, unless it had to postpone that.
-    AtFlush,
-    Done,
-}
-
-impl IdSync {
-    pub(in crate::log) fn of_opened(view: &View) -> Self {
-        if view.end_offset <= view.start_offset {
-            Self::BeforeAppend
-        } else if view.recovery_point <= view.start_offset {
-            Self::AtFlush
-        } else {
-            Self::Done
-        }
-    }
-}
 
 impl Log {
     /// Syncs the topic id before the log grows. A lack of space or descriptors only postpones that, because a failed
     /// sync would take the directory offline.
     pub(super) fn try_sync_topic_id(&mut self) -> Result<(), FileError> {
-        if self.id_sync != IdSync::BeforeAppend {
-            return Ok(());
-        }
         match self.sync_topic_id() {
             Err(error) if io::is_full(&error) || io::lacks_descriptors(&error) => Ok(()),
             Err(error) if error.operation == SYNC => {
@@ -47,9 +22,9 @@ impl Log {
     }
 
     pub(super) fn sync_topic_id(&mut self) -> Result<(), FileError> {
-        if self.id_sync != IdSync::Done {
+        if !self.is_id_synced {
             partition_metadata::sync(&self.dir, self.topic_id)?;
-            self.id_sync = IdSync::Done;
+            self.is_id_synced = true;
         }
         Ok(())
     }
