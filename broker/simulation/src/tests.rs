@@ -21,6 +21,8 @@ pub(crate) fn run() -> ExitCode {
     let mut tests = vec![
         test("a_plan_repeats".to_owned(), a_plan_repeats),
         test("a_failure_shrinks".to_owned(), a_failure_shrinks),
+        test("a_restore_may_lose_a_moved_partition".to_owned(), a_restore_may_lose_a_moved_partition),
+        test("a_restore_keeps_a_partly_moved_partition".to_owned(), a_restore_keeps_a_partly_moved_partition),
     ];
     for kind in Kind::value_variants() {
         let name =
@@ -32,7 +34,7 @@ pub(crate) fn run() -> ExitCode {
     for entry in std::fs::read_dir(plans).expect("the crate has regressions") {
         let path = entry.expect("the directory can be listed").path();
         let name = format!("regressions::{}", path.file_stem().unwrap_or_default().display());
-        tests.push(test(name, move || passes(&crate::load(&path.to_string_lossy())?)));
+        tests.push(test(name, move || passes(&crate::load(&path.to_string_lossy())?).map(drop)));
     }
     libtest_mimic::run(&Arguments::from_args(), tests).exit_code()
 }
@@ -48,12 +50,12 @@ fn run_cleanly(plan: &Plan) -> anyhow::Result<Outcome> {
 }
 
 /// A plan passes if it breaks no rule, and each of its kinds of event has taken effect.
-fn passes(plan: &Plan) -> anyhow::Result<()> {
+fn passes(plan: &Plan) -> anyhow::Result<Outcome> {
     let outcome = run_cleanly(plan)?;
     for name in plan.steps.iter().map(|step| step.event.name()) {
         ensure!(outcome.counts.contains_key(&name), "{name} has had no effect");
     }
-    Ok(())
+    Ok(outcome)
 }
 
 fn settings(pairs: &[(&str, &str)]) -> Settings {
@@ -157,6 +159,33 @@ fn a_plan_repeats() -> anyhow::Result<()> {
         run::in_child(&Plan { seed: 2, ..plan }, None, None)?.trace != outcome.trace,
         "the seed makes no difference"
     );
+    Ok(())
+}
+
+/// Whether a run allows a loss if the last broker is drained after the other nodes' snapshots, and before its own.
+fn allows_loss_after_a_drain(replicas: usize) -> anyhow::Result<bool> {
+    let drained = replicas + 1;
+    let operations = [
+        Operation::Snapshot(Target::All),
+        Operation::Drain(Target::Node(drained)),
+        Operation::Snapshot(Target::Node(drained)),
+    ];
+    let mut events = Vec::from(operations.map(Event::Operation));
+    events.push(Event::Disaster(Disaster::Restore { late: 1, delay_ms: 0 }));
+    let mut plan = small_plan(Guarantee::Idempotent, events);
+    plan.cluster.brokers = (1..=drained).collect();
+    plan.cluster.settings.insert("offsets.topic.replication.factor".to_owned(), replicas.to_string());
+    plan.topics[0].partitions = vec![(2..=drained).collect()];
+    Ok(passes(&plan)?.counts.contains_key("allowed losses"))
+}
+
+fn a_restore_may_lose_a_moved_partition() -> anyhow::Result<()> {
+    ensure!(allows_loss_after_a_drain(1)?, "no snapshot has the log");
+    Ok(())
+}
+
+fn a_restore_keeps_a_partly_moved_partition() -> anyhow::Result<()> {
+    ensure!(!allows_loss_after_a_drain(2)?, "the replica that stayed has the log");
     Ok(())
 }
 

@@ -52,6 +52,7 @@ impl World {
             .map(|node| self.node(*node, |node| node.snapshot.clone()))
             .collect::<Option<Vec<_>>>()?;
         let first_ms = snapshots.iter().map(|(taken_ms, _)| *taken_ms).min()?;
+        let last_ms = snapshots.iter().map(|(taken_ms, _)| *taken_ms).max()?;
         // The store is not restored, and lacks the records of a topic that was deleted since.
         if self.plan.cluster.is_tiered && self.health.borrow().last_deletion_ms >= first_ms {
             return None;
@@ -71,6 +72,10 @@ impl World {
             .any(|kind| self.sabotages(*kind))
         {
             self.forget_since(first_ms);
+            // The new replicas' snapshots may precede the move, and the old replicas' follow it.
+            for topic in self.placements.borrow().moved_topics(first_ms, last_ms) {
+                self.allow_loss(topic);
+            }
         }
         let _late = holds.swap_remove(late - 1);
         drop(holds);

@@ -8,6 +8,7 @@ mod health;
 pub(crate) mod log;
 mod nodes;
 mod operator;
+mod placements;
 pub(crate) mod steps;
 pub(crate) mod view;
 mod watcher;
@@ -56,6 +57,7 @@ pub(crate) struct World {
     nodes: RefCell<BTreeMap<NodeId, nodes::Node>>,
     /// The latest metadata of a broker without a fault.
     view: RefCell<View>,
+    placements: RefCell<placements::Placements>,
     awaited: RefCell<Option<(Trigger, oneshot::Sender<NodeId>)>>,
     triggering: Cell<NodeId>,
     /// Notified when `nodes` or `health` has changed.
@@ -88,6 +90,7 @@ impl World {
             is_ending: Cell::new(false),
             nodes: RefCell::default(),
             view: RefCell::default(),
+            placements: RefCell::default(),
             awaited: RefCell::default(),
             triggering: Cell::new(1),
             changed: Notify::new(),

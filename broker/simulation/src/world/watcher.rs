@@ -31,6 +31,7 @@ impl World {
             }
             if let Some(view) = view {
                 self.view.replace(view.clone());
+                self.placements.borrow_mut().note(clock::now_ms(), view.clone());
                 if !self.health.borrow().is_whole && self.is_quiet_for(QUIET_MS) {
                     if self.lack(&view).await.is_none() && self.is_quiet_for(QUIET_MS) {
                         self.note_whole();
