@@ -18,6 +18,14 @@ use wire::ids::{LeaderEpoch, Offset, TopicId};
 
 const TOPIC_ID: &str = "topic-0/partition.metadata";
 const NOW_MS: i64 = 1_700_000_000_000;
+/// Each step of a topic id's sync: its error on a lack of descriptors or space, its operation and its path.
+const LACKS: [Lack; 3] = [
+    (Errno::MFILE, Operation::Open, TOPIC_ID),
+    (Errno::NOSPC, Operation::Fdatasync, TOPIC_ID),
+    (Errno::NOSPC, Operation::Fsyncdir, "topic-0"),
+];
+
+type Lack = (Errno, Operation, &'static str);
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -25,7 +33,7 @@ enum Step {
         value_bytes: usize,
     },
     /// An append during which the topic id cannot be synced.
-    AppendLacking(Errno),
+    AppendLacking(Lack),
     Roll,
     Flush,
     Truncate {
@@ -44,7 +52,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let survives = prop_oneof![Just(Survives::Nothing), any::<u64>().prop_map(Survives::SomeBlocks)];
     let step = prop_oneof![
         10 => (1_usize..6000).prop_map(|value_bytes| Step::Append { value_bytes }),
-        2 => prop::sample::select(&[Errno::NOSPC, Errno::MFILE]).prop_map(Step::AppendLacking),
+        2 => prop::sample::select(&LACKS).prop_map(Step::AppendLacking),
         1 => Just(Step::Roll),
         2 => Just(Step::Flush),
         1 => (1_i64..6).prop_map(|back| Step::Truncate { back }),
@@ -103,9 +111,8 @@ impl Run {
                 self.must_keep_id = true;
             }
             Step::AppendLacking(_) if self.must_keep_id => self.append(1),
-            Step::AppendLacking(errno) => {
-                let operation = if errno == Errno::MFILE { Operation::Open } else { Operation::Fdatasync };
-                let lack = Rule::new("lack", Effect::Errno(ErrorNumber(errno))).on([operation]).at(TOPIC_ID);
+            Step::AppendLacking((errno, operation, path)) => {
+                let lack = Rule::new("lack", Effect::Errno(ErrorNumber(errno))).on([operation]).at(path);
                 self.disk.faults().add(lack).unwrap();
                 self.append(1);
                 self.is_id_postponed |= self.disk.faults().wait_for_hits("lack", 1, Duration::ZERO);
@@ -162,14 +169,26 @@ impl Run {
         self.disk.crash(survives).unwrap();
         self.log = None;
         let folder = self.disk.path().join("topic-0");
-        if !self.has_topic_id() {
-            assert!(!self.must_keep_id, "a log that has taken records has no topic id");
-            assert_eq!(self.synced, 0, "synced records have no topic id");
-            *self = Self::new();
-            return;
+        if self.has_topic_id() {
+            return self.recover(&folder);
         }
+        assert!(!self.must_keep_id, "a log that has taken records has no topic id");
+        assert_eq!(self.synced, 0, "synced records have no topic id");
+        if folder.exists() {
+            self.recover(&folder);
+            self.log = None;
+            fs::remove_dir_all(&folder).unwrap();
+            fs::File::open(self.disk.path()).unwrap().sync_all().unwrap();
+        }
+        self.written.clear();
+        (self.synced, self.checkpointed) = (0, Offsets::default());
+        self.log = Some(Log::create(&folder, TopicId::random(), Offset(0), config(), NOW_MS).unwrap());
+    }
+
+    /// Opens the log, and checks its records.
+    fn recover(&mut self, folder: &Path) {
         let log = self.open();
-        assert_whole_batches(&folder);
+        assert_whole_batches(folder);
         let found = numbers(&log);
         assert_eq!(log.reader().end_offset(), Offset(found.len() as i64));
         assert!(found.len() >= self.synced, "{} of {} synced records", found.len(), self.synced);
@@ -274,14 +293,14 @@ fn a_new_log_keeps_its_topic_id_once_it_starts_at_a_later_offset() {
 #[test]
 fn a_lack_of_space_or_descriptors_postpones_the_sync_of_a_topic_id() {
     let append = || Step::Append { value_bytes: 1 };
-    for errno in [Errno::NOSPC, Errno::MFILE] {
+    for lack in LACKS {
         for steps in [vec![append()], vec![Step::Restart, append()], vec![Step::Restart, Step::Flush]] {
             let mut run = Run::new();
-            run.step(Step::AppendLacking(errno));
-            assert!(run.is_id_postponed);
+            run.step(Step::AppendLacking(lack));
+            assert!(run.is_id_postponed, "{lack:?}");
             steps.iter().for_each(|step| run.step(step.clone()));
-            run.disk.crash(Survives::Nothing).unwrap();
-            assert!(run.has_topic_id(), "{errno}, then {steps:?}");
+            assert!(run.must_keep_id, "{lack:?}, then {steps:?}");
+            run.lose_power(Survives::Nothing);
         }
     }
 }
