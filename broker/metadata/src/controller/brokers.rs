@@ -244,10 +244,14 @@ impl Draft<'_> {
 
     /// Fences the brokers whose sessions had expired at `at`, and that have sent no heartbeat since.
     pub(super) fn fence_expired_at(&mut self, at: std::time::Duration) {
-        for broker in self.sessions.expired(at) {
+        let expired = self.sessions.expired(at);
+        let before = self.image().clone();
+        for &broker in &expired {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");
             self.end_session(broker);
         }
+        let after = self.image().clone();
+        self.sessions.expired_isrs.note(&before, &after, &expired, self.now);
     }
 
     /// Ends the session of a broker whose process is known to have exited, unless it has registered again

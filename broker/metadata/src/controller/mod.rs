@@ -14,6 +14,7 @@ mod duplicates;
 mod elect_leaders;
 mod eligibility;
 mod epoch_floor;
+mod expired_isr;
 mod features;
 mod found_epoch;
 mod growth;

@@ -41,9 +41,7 @@ impl Recovery<'_> {
             return self.last_known_leader();
         }
         let is_about_to_report = |broker: &BrokerId| {
-            draft.reports_logs(*broker)
-                && draft.sessions.is_alive(*broker, draft.now)
-                && self.state(*broker).is_none()
+            draft.reports_logs(*broker) && self.is_expected(*broker) && self.state(*broker).is_none()
         };
         if self.required().any(|broker| self.end(broker).is_none())
             || partition.replicas.iter().any(is_about_to_report)
@@ -52,6 +50,14 @@ impl Recovery<'_> {
         }
         let best = partition.replicas.iter().map(|broker| self.rank(*broker)).max();
         self.best_available().filter(|broker| Some(self.rank(*broker)) == best)
+    }
+
+    /// Whether a broker is running, or may still be starting after its whole ISR has expired.
+    fn is_expected(&self, broker: BrokerId) -> bool {
+        let Draft { sessions, now, .. } = self.draft;
+        let isrs = &sessions.expired_isrs;
+        sessions.is_alive(broker, *now)
+            || (isrs.is_awaited(self.id, *now) && isrs.members(self.id).contains(&broker))
     }
 
     /// The replica with the best log among those that can lead now. The last leader wins a tie.
@@ -77,7 +83,9 @@ impl Recovery<'_> {
     /// The best end among the replicas that last had all committed records. Each of their logs is a prefix of the
     /// committed records or an extension of them, so the best one has every committed record that any of them has.
     fn baseline(&self) -> LogEnd {
-        self.last_complete().filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
+        let expired = self.draft.sessions.expired_isrs.members(self.id).iter().copied();
+        let brokers = self.last_complete().chain(expired).filter(|it| self.partition.replicas.contains(it));
+        brokers.filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {

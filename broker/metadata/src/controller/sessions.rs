@@ -7,6 +7,7 @@ use std::time::Duration;
 use wire::ids::{BrokerId, Offset, TopicId};
 
 use super::epoch_floor::EpochFloors;
+use super::expired_isr::ExpiredIsrs;
 use super::log_history::LogHistory;
 use super::log_report::LogReport;
 
@@ -37,6 +38,7 @@ pub struct Sessions {
     pub(super) has_held_reassignments: bool,
     /// Set when the controller becomes active.
     pub(super) epoch_floors: EpochFloors,
+    pub(super) expired_isrs: ExpiredIsrs,
 }
 
 impl Sessions {
@@ -49,6 +51,7 @@ impl Sessions {
             contacts: BTreeMap::new(),
             has_held_reassignments: true,
             epoch_floors: EpochFloors::default(),
+            expired_isrs: ExpiredIsrs::default(),
         }
     }
 
@@ -56,6 +59,7 @@ impl Sessions {
     pub fn restart(&mut self, brokers: impl Iterator<Item = BrokerId>, now: Duration) {
         self.contacts = brokers.map(|broker| (broker, Session { at: now, ..Session::default() })).collect();
         self.has_held_reassignments = true;
+        self.expired_isrs = ExpiredIsrs::default();
     }
 
     pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {

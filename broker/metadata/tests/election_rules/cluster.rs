@@ -15,6 +15,7 @@ use wire::ids::{BrokerEpoch, BrokerId, DirectoryId, LeaderEpoch, Offset, TopicId
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const TOPIC: (i8, &str) = (2, "t");
 pub(crate) const ALL_BROKERS: (i8, &str) = (4, "");
+const SESSION_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// A properties file with `min.insync.replicas=2`.
 struct Properties;
@@ -44,6 +45,7 @@ pub(crate) struct Cluster {
     /// If set, newly registered brokers behave like Apache Kafka's: they do not report missing logs or log end
     /// offsets.
     pub(crate) has_kafka_brokers: bool,
+    pub(crate) now: Duration,
     end: Offset,
     sessions: Sessions,
 }
@@ -71,9 +73,14 @@ fn result(error_code: i16) -> Result<(), ResponseError> {
 impl Cluster {
     pub(crate) fn new(replicas: &[i32]) -> Self {
         use create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
-        let sessions = Sessions::new(Duration::from_secs(9));
-        let mut cluster =
-            Self { image: MetadataImage::default(), has_kafka_brokers: false, end: Offset(0), sessions };
+        let sessions = Sessions::new(SESSION_TIMEOUT);
+        let mut cluster = Self {
+            image: MetadataImage::default(),
+            has_kafka_brokers: false,
+            now: Duration::ZERO,
+            end: Offset(0),
+            sessions,
+        };
         cluster.decide(controller::bootstrap);
         (1..=4).for_each(|id| cluster.start_unclean(id));
         let topic = CreatableTopic::default()
@@ -89,8 +96,7 @@ impl Cluster {
     }
 
     pub(crate) fn decide<A>(&mut self, decide: impl FnOnce(&mut Draft<'_>) -> A) -> A {
-        let mut draft =
-            Draft::new(self.image.clone(), self.end, &mut self.sessions, &Properties, Duration::ZERO);
+        let mut draft = Draft::new(self.image.clone(), self.end, &mut self.sessions, &Properties, self.now);
         let response = decide(&mut draft);
         (self.image, self.end) = (draft.image().clone(), draft.next_offset());
         response
@@ -118,6 +124,12 @@ impl Cluster {
             let epoch = self.epoch(id);
             self.decide(|draft| draft.fence_dead(BrokerId(id), epoch));
         }
+    }
+
+    /// Lets every session expire at once.
+    pub(crate) fn expire(&mut self) {
+        self.now += SESSION_TIMEOUT;
+        self.decide(|draft| draft.fence_expired());
     }
 
     pub(crate) fn register(

@@ -55,6 +55,8 @@ enum Action {
     Stop,
     /// The broker crashes, and keeps this many records.
     Crash(usize),
+    /// Every broker crashes, and their sessions expire at once. This one keeps this many records.
+    CrashAll(usize),
     /// The broker restarts without the log.
     LoseLog,
     Start,
@@ -68,6 +70,8 @@ struct State {
     replicas: [Replica; 3],
     committed: Vec<i32>,
     appends: usize,
+    /// What the controller remembers of [`Action::CrashAll`].
+    expired_isr: Vec<i32>,
 }
 
 impl State {
@@ -84,6 +88,7 @@ impl State {
         let mut sets = [&partition.isr, &partition.eligible, &partition.last_eligible].map(|set| ids(set));
         sets[0].sort_unstable();
         let has_written = epochs.contains(&partition.leader_epoch.0);
+        let sets = (sets, self.expired_isr.clone());
         (replicas, ranked(&self.committed), self.appends, has_written, self.cluster.leader(), sets)
     }
 
@@ -129,6 +134,8 @@ struct Elections {
     min_isr: usize,
     /// Whether replicas lose records. As in KIP-966, fewer than `min_isr` do before the ISR is large enough again.
     has_losses: bool,
+    /// Whether all brokers crash at once.
+    has_outages: bool,
     /// The states that one disk at a time can take.
     disks: &'static [Disk],
     /// The log start offset that replicas report. A false one makes every log seem to contain every other.
@@ -136,7 +143,8 @@ struct Elections {
 }
 
 impl Elections {
-    const SMALL: Self = Self { min_isr: 2, has_losses: false, disks: &[], reported_start: 0 };
+    const SMALL: Self =
+        Self { min_isr: 2, has_losses: false, has_outages: false, disks: &[], reported_start: 0 };
 
     fn apply(&self, state: &mut State, id: i32, action: Action) -> Option<()> {
         let leader_log = state.leader_log().unwrap_or_default().to_vec();
@@ -163,7 +171,18 @@ impl Elections {
                 replica.process = Process::Crashed;
                 state.cluster.stop(&[id]);
             }
+            Action::CrashAll(kept) => {
+                replica.is_lossy |= kept < replica.log.len();
+                replica.log.truncate(kept);
+                for replica in state.replicas.iter_mut().filter(|it| it.process == Process::Running) {
+                    replica.process = Process::Crashed;
+                }
+                state.expired_isr = ids(&state.cluster.partition().isr);
+                state.expired_isr.sort_unstable();
+                state.cluster.expire();
+            }
             Action::LoseLog => {
+                state.expired_isr.retain(|member| *member != id);
                 *replica = Replica { is_lossy: true, disk: replica.disk, ..Replica::default() };
                 state.register(id, true);
                 state.cluster.report(id, LogState::Missing);
@@ -199,7 +218,13 @@ impl Model for Elections {
 
     fn init_states(&self) -> Vec<State> {
         let cluster = Cluster::new(&[1, 2, 3]);
-        let mut state = State { cluster, replicas: Default::default(), committed: Vec::new(), appends: 0 };
+        let mut state = State {
+            cluster,
+            replicas: Default::default(),
+            committed: Vec::new(),
+            appends: 0,
+            expired_isr: Vec::new(),
+        };
         state.cluster.configure(TOPIC, MIN_ISR, Some(["1", "2", "3"][self.min_isr - 1])).unwrap();
         for id in [3, 2, 1] {
             state.cluster.stop(&[id]);
@@ -224,6 +249,9 @@ impl Model for Elections {
             allow(Action::Stop, true);
             (0..=replica.log.len())
                 .for_each(|kept| allow(Action::Crash(kept), may_lose || kept == replica.log.len()));
+            for kept in (0..=replica.log.len()).filter(|kept| may_lose || *kept == replica.log.len()) {
+                allow(Action::CrashAll(kept), self.has_outages && state.cluster.leader().is_some());
+            }
             allow(Action::Become(Disk::Healthy), replica.disk != Disk::Healthy);
             for disk in self.disks.iter().filter(|disk| **disk != replica.disk) {
                 allow(Action::Become(*disk), others().all(|other| other.disk == Disk::Healthy));
@@ -248,6 +276,9 @@ impl Model for Elections {
         let mut state = before.clone();
         self.apply(&mut state, id, action)?;
         let partition = state.cluster.partition().clone();
+        if partition.leader.is_some() {
+            state.expired_isr.clear();
+        }
         let is_new_epoch = partition.leader_epoch != before.cluster.partition().leader_epoch;
         for (id, replica) in (1..).zip(&mut state.replicas) {
             replica.has_reported &= !is_new_epoch && replica.process == Process::Running;
@@ -314,6 +345,13 @@ fn soak_the_check_finds_the_loss_when_logs_are_not_compared() {
 #[ignore = "long"]
 fn soak_no_lost_log_loses_a_committed_record() {
     check(Elections { has_losses: true, ..Elections::SMALL });
+}
+
+#[test]
+#[ignore = "long"]
+fn soak_no_outage_loses_a_committed_record() {
+    check(Elections { has_outages: true, min_isr: 1, ..Elections::SMALL });
+    check(Elections { has_outages: true, has_losses: true, ..Elections::SMALL });
 }
 
 #[test]

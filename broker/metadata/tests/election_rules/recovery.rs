@@ -1,5 +1,7 @@
 //! Elections after the ISR has become empty.
 
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
 use metadata::controller::{self, LogEnd, LogState};
 use wire::ids::{BrokerId, DirectoryId};
@@ -46,6 +48,80 @@ fn a_replica_that_was_out_of_sync_leads_only_if_it_has_what_the_eligible_ones_ha
         cluster.report_log(1, 0, &[0, 0, 0]);
         assert_eq!(cluster.leader(), Some(leader), "{log:?}");
     }
+}
+
+/// A cluster whose sessions have all expired, and in which only broker 3 is still eligible.
+fn expired_cluster() -> Cluster {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+    cluster.expire();
+    assert_eq!(ids(&cluster.partition().eligible), [3]);
+    cluster
+}
+
+fn start_with_log(cluster: &mut Cluster, id: i32, log: &[i32]) {
+    cluster.start_unclean(id);
+    cluster.report_log(id, 0, log);
+}
+
+#[test]
+fn an_old_snapshot_of_the_eligible_replica_does_not_replace_the_rest_of_its_isr() {
+    for snapshot in [&[0][..], &[0, 0], &[0, 0, 0, 0]] {
+        for order in [[1, 2, 3], [3, 2, 1], [2, 3, 1]] {
+            let mut cluster = expired_cluster();
+            for id in order {
+                assert_eq!(cluster.leader(), None);
+                start_with_log(&mut cluster, id, [&[0, 1, 1][..], &[0, 1], snapshot][id as usize - 1]);
+            }
+            assert_eq!(cluster.leader(), Some(1), "{snapshot:?} in the order {order:?}");
+        }
+    }
+}
+
+#[test]
+fn an_expired_isr_is_awaited_for_a_minute() {
+    let mut cluster = expired_cluster();
+    cluster.now += Duration::from_secs(59);
+    start_with_log(&mut cluster, 3, &[0]);
+    assert_eq!(cluster.leader(), None);
+    cluster.now += Duration::from_secs(1);
+    cluster.report_log(3, 0, &[0]);
+    assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
+fn an_expired_isr_delays_no_clean_or_forced_election() {
+    let mut cluster = expired_cluster();
+    cluster.start_clean(3);
+    assert_eq!(cluster.leader(), Some(3));
+
+    let mut cluster = expired_cluster();
+    start_with_log(&mut cluster, 3, &[0]);
+    cluster.elect(1).unwrap();
+    assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
+fn an_expired_isr_does_not_count_once_there_was_a_leader() {
+    let mut cluster = expired_cluster();
+    cluster.start_clean(3);
+    cluster.stop(&[3]);
+    start_with_log(&mut cluster, 1, &[0, 1]);
+    start_with_log(&mut cluster, 3, &[0, 0]);
+    assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
+fn a_member_of_an_expired_isr_does_not_count_once_it_has_lost_its_log() {
+    let mut cluster = expired_cluster();
+    cluster.register(1, false, &[directory(1)]).unwrap();
+    cluster.report(1, LogState::Missing);
+    cluster.unfence(1);
+    // It has adopted a stray.
+    cluster.report_log(1, 0, &[0, 1]);
+    start_with_log(&mut cluster, 2, &[0, 0]);
+    start_with_log(&mut cluster, 3, &[0, 0]);
+    assert_eq!(cluster.leader(), Some(3));
 }
 
 #[test]
