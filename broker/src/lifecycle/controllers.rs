@@ -133,19 +133,29 @@ impl Controllers {
         address: &Arc<str>,
         exchange: impl Future<Output = Result<T, ControllerError>>,
     ) -> Result<T, ControllerError> {
-        let mut active = self.active.clone();
         let replaced = async {
-            let is_other =
-                |active: &Option<ActiveController>| active.as_ref().is_some_and(|it| it.address != *address);
-            if active.wait_for(is_other).await.is_err() {
-                std::future::pending::<()>().await;
-            }
+            self.until_other_than(Some(address)).await;
             tokio::time::sleep(REPLACED_TIMEOUT).await;
         };
         tokio::select! {
             biased;
             response = exchange => response,
             () = replaced => Err(ControllerError::Timeout(Arc::clone(address))),
+        }
+    }
+
+    /// Waits until another controller is active than now.
+    pub(super) async fn until_replaced(&self) {
+        let address = self.active.borrow().as_ref().map(|active| Arc::clone(&active.address));
+        self.until_other_than(address.as_ref()).await;
+    }
+
+    async fn until_other_than(&self, address: Option<&Arc<str>>) {
+        let is_other = |active: &Option<ActiveController>| {
+            active.as_ref().is_some_and(|it| Some(&it.address) != address)
+        };
+        if self.active.clone().wait_for(is_other).await.is_err() {
+            std::future::pending::<()>().await;
         }
     }
 

@@ -203,6 +203,8 @@ impl Registrar {
         tokio::select! {
             () = tokio::time::sleep(if state == State::Leaving { POLL_INTERVAL } else { pause }) => {}
             Ok(()) = self.directories.changed() => {}
+            // A new controller fences a dead broker early only after it has heard from a running one.
+            () = self.controllers.until_replaced() => {}
             Ok(()) = self.ready.changed(), if fenced => {}
             Ok(()) = self.metadata.changed(), if fenced => {}
             () = stop.cancelled(), if state != State::Leaving && !awaits_epoch => self.step(Event::Stopped),

@@ -256,8 +256,11 @@ impl Draft<'_> {
 
     /// Ends the session of a broker whose process is known to have exited, unless it has registered again
     /// since.
+    ///
+    /// If no broker has outlived the last controller, their sessions are left to expire at once. Fencing one earlier
+    /// would only move its leaderships to other dead brokers, and keep its log out of unclean recovery.
     pub fn fence_dead(&mut self, id: BrokerId, epoch: BrokerEpoch) {
-        if self.check_epoch(id, epoch).is_ok() {
+        if self.check_epoch(id, epoch).is_ok() && !self.sessions.is_silent_with_all(id) {
             tracing::info!(broker = %id, "a broker's process has ended");
             self.end_session(id);
         }

@@ -26,6 +26,8 @@ struct Session {
     histories: BTreeMap<(TopicId, i32), LogHistory>,
     /// Whether the session was extended since the last heartbeat.
     is_extended: bool,
+    /// Whether the session began when the controller became active, and has had no heartbeat.
+    is_inherited: bool,
 }
 
 /// The heartbeat sessions of the brokers.
@@ -33,6 +35,8 @@ struct Session {
 pub struct Sessions {
     timeout: Duration,
     contacts: BTreeMap<BrokerId, Session>,
+    /// Whether an inherited session has had a heartbeat.
+    has_survivor: bool,
     /// Whether a pause set by the `movements.held` config may have kept a reassignment from completing. Initially
     /// true, so that a new controller checks.
     pub(super) has_held_reassignments: bool,
@@ -49,6 +53,7 @@ impl Sessions {
         Self {
             timeout,
             contacts: BTreeMap::new(),
+            has_survivor: false,
             has_held_reassignments: true,
             epoch_floors: EpochFloors::default(),
             expired_isrs: ExpiredIsrs::default(),
@@ -57,7 +62,9 @@ impl Sessions {
 
     /// Begins a session for each of the brokers, and forgets all others.
     pub fn restart(&mut self, brokers: impl Iterator<Item = BrokerId>, now: Duration) {
-        self.contacts = brokers.map(|broker| (broker, Session { at: now, ..Session::default() })).collect();
+        let session = Session { at: now, is_inherited: true, ..Session::default() };
+        self.contacts = brokers.map(|broker| (broker, session.clone())).collect();
+        self.has_survivor = false;
         self.has_held_reassignments = true;
         self.expired_isrs = ExpiredIsrs::default();
     }
@@ -65,6 +72,12 @@ impl Sessions {
     pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {
         let contact = self.contacts.entry(broker).or_default();
         (contact.at, contact.applied, contact.is_extended) = (now, applied, false);
+        self.has_survivor |= std::mem::take(&mut contact.is_inherited);
+    }
+
+    /// Whether the broker is one of those that the controller has inherited, and none of them has sent a heartbeat.
+    pub(super) fn is_silent_with_all(&self, broker: BrokerId) -> bool {
+        !self.has_survivor && self.contacts.get(&broker).is_some_and(|contact| contact.is_inherited)
     }
 
     /// Gives each session at least half a timeout from `now`, because the controller has not been listening. A session
