@@ -1,9 +1,12 @@
 //! The ISRs whose sessions have all expired at once, as after a power loss or a restore of the whole cluster.
 //!
-//! Their brokers are fenced one after another, so only the last few stay eligible. But that happens in one batch, and
-//! no leader commits a record in between. So every member last had all committed records, and unclean recovery takes
-//! its log into account. That matters after a restore, when an eligible replica's snapshot can precede its return to
-//! the ISR.
+//! Their brokers are fenced one after another, so with `min.insync.replicas=1` only the last stays eligible. But that
+//! happens in one batch, and no leader commits a record in between. So every member last had all committed records, and
+//! unclean recovery takes its log into account. That matters after a restore, when the eligible replica's snapshot can
+//! precede its return to the ISR.
+//!
+//! Partitions with several eligible replicas are left out. Those make up for one another's stale snapshots, and should
+//! not be overruled by a further replica, whose own may be stale.
 //!
 //! They exist only in the active controller's memory. A new one relies on the ELR and the last known ELR alone.
 
@@ -15,7 +18,7 @@ use wire::ids::{BrokerId, TopicId};
 use crate::image::MetadataImage;
 
 /// How long unclean recovery waits for the members that are no longer eligible.
-const WAIT: Duration = Duration::from_secs(60);
+pub(super) const WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 struct ExpiredIsr {
@@ -38,9 +41,10 @@ impl ExpiredIsrs {
     ) {
         self.0.retain(|(topic, index), _| after.partition(*topic, *index).is_some());
         for &broker in expired {
-            for (topic, index, _) in after.leaderless_partitions_of(broker) {
+            for (topic, index, partition) in after.leaderless_partitions_of(broker) {
                 if let Some(earlier) = before.partition(topic.id, index)
                     && earlier.leader == Some(broker)
+                    && partition.isr.len() + partition.eligible.len() == 1
                 {
                     self.0.insert(
                         (topic.id, index),

@@ -8,7 +8,7 @@ use super::log_report::LogEnd;
 use super::tagged;
 
 /// The tag of the field that carries the histories, next to that of the reports. Older controllers ignore it.
-const TAG: i32 = 10_967;
+const TAG: i32 = 10_969;
 
 /// The most epochs that are reported for one log.
 const EPOCHS_MAX: usize = 32;
@@ -21,6 +21,8 @@ pub struct LogHistory {
     partition: i32,
     start: Offset,
     epochs: Vec<EpochStart>,
+    /// The end of the records that the replica knows to be committed.
+    pub(super) committed: LogEnd,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +33,14 @@ impl LogHistory {
     #[must_use]
     pub fn new(topic: TopicId, partition: i32, start: Offset, epochs: &[(LeaderEpoch, Offset)]) -> Self {
         let latest = epochs.iter().skip(epochs.len().saturating_sub(EPOCHS_MAX));
-        Self { topic, partition, start, epochs: latest.map(|(epoch, at)| EpochStart(*epoch, *at)).collect() }
+        let epochs = latest.map(|(epoch, at)| EpochStart(*epoch, *at)).collect();
+        Self { topic, partition, start, epochs, committed: LogEnd::EMPTY }
+    }
+
+    /// Adds the replica's high watermark, with the epoch of the record before it.
+    #[must_use]
+    pub fn with_committed(self, committed: LogEnd) -> Self {
+        Self { committed, ..self }
     }
 
     /// Adds histories to a request from [`LogReport::request`](super::LogReport::request).
@@ -73,6 +82,8 @@ impl Field for LogHistory {
         self.partition.encode(layout, out);
         self.start.encode(layout, out);
         self.epochs.encode(layout, out);
+        self.committed.epoch.encode(layout, out);
+        self.committed.offset.encode(layout, out);
     }
 
     fn decode(layout: Layout, input: &mut &[u8]) -> Result<Self, SchemaError> {
@@ -81,6 +92,7 @@ impl Field for LogHistory {
             partition: Field::decode(layout, input)?,
             start: Field::decode(layout, input)?,
             epochs: Field::decode(layout, input)?,
+            committed: LogEnd { epoch: Field::decode(layout, input)?, offset: Field::decode(layout, input)? },
         })
     }
 }

@@ -15,6 +15,7 @@ use wire::ids::{BrokerId, DirectoryId, TopicId};
 
 use super::draft::Draft;
 use super::eligibility::Loss;
+use super::expired_isr;
 use super::log_history::LogHistory;
 use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
 use super::partition::Election;
@@ -41,23 +42,18 @@ impl Recovery<'_> {
             return self.last_known_leader();
         }
         let is_about_to_report = |broker: &BrokerId| {
-            draft.reports_logs(*broker) && self.is_expected(*broker) && self.state(*broker).is_none()
+            draft.reports_logs(*broker)
+                && draft.sessions.is_alive(*broker, draft.now)
+                && self.state(*broker).is_none()
         };
         if self.required().any(|broker| self.end(broker).is_none())
             || partition.replicas.iter().any(is_about_to_report)
+            || self.starting_members().next().is_some()
         {
             return None;
         }
         let best = partition.replicas.iter().map(|broker| self.rank(*broker)).max();
         self.best_available().filter(|broker| Some(self.rank(*broker)) == best)
-    }
-
-    /// Whether a broker is running, or may still be starting after its whole ISR has expired.
-    fn is_expected(&self, broker: BrokerId) -> bool {
-        let Draft { sessions, now, .. } = self.draft;
-        let isrs = &sessions.expired_isrs;
-        sessions.is_alive(broker, *now)
-            || (isrs.is_awaited(self.id, *now) && isrs.members(self.id).contains(&broker))
     }
 
     /// The replica with the best log among those that can lead now. The last leader wins a tie.
@@ -70,22 +66,49 @@ impl Recovery<'_> {
 
     /// Orders the logs: first those that contain the baseline, then by their ends.
     fn rank(&self, broker: BrokerId) -> (bool, Option<LogEnd>) {
-        let Some(end) = self.end(broker) else { return (false, None) };
-        let baseline = self.baseline();
+        (self.contains(broker, self.baseline()), self.end(broker))
+    }
+
+    /// Whether a broker has reported a log that has the record before `point`.
+    fn contains(&self, broker: BrokerId, point: LogEnd) -> bool {
+        let Some(end) = self.end(broker) else { return false };
         let history = self.draft.sessions.log_history(broker, self.id);
         // Two logs that end in the same epoch are prefixes of that leader's log.
-        let agrees = baseline.offset == LogEnd::EMPTY.offset
-            || end.epoch == baseline.epoch
-            || history.is_some_and(|history| history.agrees_at(baseline));
-        (end.offset >= baseline.offset && agrees, Some(end))
+        let agrees = point.offset == LogEnd::EMPTY.offset
+            || end.epoch == point.epoch
+            || history.is_some_and(|history| history.agrees_at(point));
+        end.offset >= point.offset && agrees
     }
 
     /// The best end among the replicas that last had all committed records. Each of their logs is a prefix of the
     /// committed records or an extension of them, so the best one has every committed record that any of them has.
     fn baseline(&self) -> LogEnd {
-        let expired = self.draft.sessions.expired_isrs.members(self.id).iter().copied();
-        let brokers = self.last_complete().chain(expired).filter(|it| self.partition.replicas.contains(it));
+        let brokers =
+            self.last_complete().chain(self.expired_members().filter(|it| self.may_be_current(*it)));
         brokers.filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
+    }
+
+    fn expired_members(&self) -> impl Iterator<Item = BrokerId> {
+        let members = self.draft.sessions.expired_isrs.members(self.id).iter().copied();
+        members.filter(|member| self.partition.replicas.contains(member))
+    }
+
+    /// Whether a log has every record that the eligible replicas know to be committed. Otherwise it is the stale one.
+    fn may_be_current(&self, broker: BrokerId) -> bool {
+        self.last_complete().all(|eligible| {
+            let history = self.draft.sessions.log_history(eligible, self.id);
+            let committed = history.map(|history| history.committed).or_else(|| self.end(eligible));
+            committed.is_none_or(|committed| self.contains(broker, committed))
+        })
+    }
+
+    /// The members of an expired ISR that may still be starting.
+    fn starting_members(&self) -> impl Iterator<Item = BrokerId> {
+        let Draft { sessions, now, .. } = self.draft;
+        let is_awaited = sessions.expired_isrs.is_awaited(self.id, *now);
+        self.expired_members().filter(move |member| {
+            is_awaited && self.draft.reports_logs(*member) && self.state(*member).is_none()
+        })
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {
@@ -181,13 +204,24 @@ impl Draft<'_> {
     fn warn_if_blocked(&self, topic: TopicId, index: i32) {
         let Some(partition) = self.image().partition(topic, index) else { return };
         let recovery = Recovery { draft: self, id: (topic, index), partition };
+        if recovery.awaits_complete_replica() {
+            return;
+        }
         let brokers = recovery.blockers();
-        if !recovery.awaits_complete_replica() && !brokers.is_empty() {
+        let starting = Vec::from_iter(recovery.starting_members());
+        if !brokers.is_empty() {
             tracing::warn!(
                 partition = %format_args!("{}-{index}", self.topic_name(topic)),
                 ?brokers,
                 "no leader until these brokers are back with their log directories: they may hold acknowledged \
                  records that the other replicas lack"
+            );
+        } else if !starting.is_empty() {
+            tracing::info!(
+                partition = %format_args!("{}-{index}", self.topic_name(topic)),
+                brokers = ?starting,
+                wait_max = ?expired_isr::WAIT,
+                "the election waits for these brokers, which were in the ISR"
             );
         }
     }

@@ -126,6 +126,11 @@ impl Cluster {
         }
     }
 
+    /// Makes another controller active, which inherits the sessions of all brokers.
+    pub(crate) fn fail_over(&mut self) {
+        self.sessions.restart(self.image.brokers().map(|broker| broker.id), self.now);
+    }
+
     /// Lets every session expire at once.
     pub(crate) fn expire(&mut self) {
         self.now += SESSION_TIMEOUT;
@@ -188,11 +193,18 @@ impl Cluster {
 
     /// Reports a log that starts at `start`, and whose records were written in these epochs.
     pub(crate) fn report_log(&mut self, id: i32, start: i64, records: &[i32]) {
+        self.report_committed(id, start, records, 0);
+    }
+
+    /// The same, for a log with a high watermark.
+    pub(crate) fn report_committed(&mut self, id: i32, start: i64, records: &[i32], high_watermark: usize) {
+        let epoch = LeaderEpoch(*records[..high_watermark].last().unwrap_or(&-1));
+        let committed = LogEnd { epoch, offset: Offset(high_watermark as i64) };
         let mut epochs: Vec<_> = records.iter().copied().map(LeaderEpoch).zip((0..).map(Offset)).collect();
         epochs.dedup_by_key(|(epoch, _)| *epoch);
         let report = self.report_request(id, ends_at(*records.last().unwrap_or(&-1), records.len() as i64));
-        let request =
-            LogHistory::attach(vec![LogHistory::new(self.topic(), 0, Offset(start), &epochs)], report);
+        let history = LogHistory::new(self.topic(), 0, Offset(start), &epochs).with_committed(committed);
+        let request = LogHistory::attach(vec![history], report);
         self.decide(|draft| controller::assign_replicas(draft, request)).unwrap();
     }
 

@@ -79,6 +79,40 @@ fn an_old_snapshot_of_the_eligible_replica_does_not_replace_the_rest_of_its_isr(
 }
 
 #[test]
+fn a_member_of_an_expired_isr_does_not_count_if_it_lacks_a_committed_record() {
+    for (high_watermark, leader) in [(1, 1), (2, 3)] {
+        let mut cluster = expired_cluster();
+        start_with_log(&mut cluster, 1, &[0, 1]);
+        start_with_log(&mut cluster, 2, &[0]);
+        cluster.start_unclean(3);
+        cluster.report_committed(3, 0, &[0, 0, 0], high_watermark);
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+}
+
+#[test]
+fn a_member_of_an_expired_isr_does_not_overrule_several_eligible_replicas() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.expire();
+    start_with_log(&mut cluster, 1, &[0, 1]);
+    start_with_log(&mut cluster, 2, &[0, 0, 0]);
+    start_with_log(&mut cluster, 3, &[0, 0, 0]);
+    assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
+fn a_new_controller_fences_a_dead_broker_early_only_if_another_has_survived() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.fail_over();
+    cluster.start_unclean(5);
+    cluster.stop(&[1]);
+    assert_eq!(ids(&cluster.partition().isr), [1, 2, 3]);
+    cluster.unfence(3);
+    cluster.stop(&[1]);
+    assert_eq!((cluster.leader(), ids(&cluster.partition().isr)), (Some(2), vec![2, 3]));
+}
+
+#[test]
 fn an_expired_isr_is_awaited_for_a_minute() {
     let mut cluster = expired_cluster();
     cluster.now += Duration::from_secs(59);

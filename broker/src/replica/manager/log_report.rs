@@ -144,7 +144,11 @@ impl<'a> StoredLogs<'a> {
         let topic = image.topic_by_id(report.topic)?.name.clone();
         let log = self.manager.logs.get(&TopicPartition { topic, partition: report.partition })?;
         let History { start, epochs, .. } = log.history();
-        self.is_replica(&log).then(|| LogHistory::new(report.topic, report.partition, start, &epochs))
+        if !self.is_replica(&log) {
+            return None;
+        }
+        let history = LogHistory::new(report.topic, report.partition, start, &epochs);
+        Some(history.with_committed(end_at(&log, log.high_watermark())))
     }
 
     /// The state to report for a leaderless partition whose log is missing; `None` while it may still be recovered.
