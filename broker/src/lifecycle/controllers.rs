@@ -144,7 +144,7 @@ impl Controllers {
         }
     }
 
-    /// Waits until another controller is active than now.
+    /// Waits until a different controller becomes active.
     pub(super) async fn until_replaced(&self) {
         let address = self.active.borrow().as_ref().map(|active| Arc::clone(&active.address));
         self.until_other_than(address.as_ref()).await;
