@@ -18,7 +18,7 @@ use wire::ids::{BrokerId, TopicId};
 use crate::image::MetadataImage;
 
 /// How long unclean recovery waits for the members that are no longer eligible.
-pub(super) const WAIT: Duration = Duration::from_secs(60);
+pub(super) const WAIT: Duration = Duration::from_secs(25);
 
 #[derive(Clone, Debug)]
 struct ExpiredIsr {

@@ -113,9 +113,9 @@ fn a_new_controller_fences_a_dead_broker_early_only_if_another_has_survived() {
 }
 
 #[test]
-fn an_expired_isr_is_awaited_for_a_minute() {
+fn an_expired_isr_is_awaited_for_25_seconds() {
     let mut cluster = expired_cluster();
-    cluster.now += Duration::from_secs(59);
+    cluster.now += Duration::from_secs(24);
     start_with_log(&mut cluster, 3, &[0]);
     assert_eq!(cluster.leader(), None);
     cluster.now += Duration::from_secs(1);
