@@ -244,7 +244,9 @@ impl Draft<'_> {
 
     /// Fences the brokers whose sessions had expired at `at`, and that have sent no heartbeat since.
     pub(super) fn fence_expired_at(&mut self, at: std::time::Duration) {
-        let expired = self.sessions.expired(at);
+        let mut expired = self.sessions.expired(at);
+        // The last one stays eligible, so it should be one that is running again.
+        expired.sort_by_key(|broker| std::cmp::Reverse(self.sessions.dead_at(*broker)));
         let before = self.image().clone();
         for &broker in &expired {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");
@@ -260,7 +262,12 @@ impl Draft<'_> {
     /// If no broker has outlived the last controller, their sessions are left to expire at once. Fencing one earlier
     /// would only move its leaderships to other dead brokers, and keep its log out of unclean recovery.
     pub fn fence_dead(&mut self, id: BrokerId, epoch: BrokerEpoch) {
-        if self.check_epoch(id, epoch).is_ok() && !self.sessions.is_silent_with_all(id) {
+        if self.check_epoch(id, epoch).is_err() {
+            return;
+        }
+        if self.sessions.is_silent_with_all(id) {
+            self.sessions.note_dead(id, self.now);
+        } else {
             tracing::info!(broker = %id, "a broker's process has ended");
             self.end_session(id);
         }

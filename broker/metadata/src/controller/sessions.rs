@@ -28,6 +28,8 @@ struct Session {
     is_extended: bool,
     /// Whether the session began when the controller became active, and has had no heartbeat.
     is_inherited: bool,
+    /// When the broker was last found dead without being fenced for it.
+    dead_at: Option<Duration>,
 }
 
 /// The heartbeat sessions of the brokers.
@@ -73,6 +75,14 @@ impl Sessions {
         let contact = self.contacts.entry(broker).or_default();
         (contact.at, contact.applied, contact.is_extended) = (now, applied, false);
         self.has_survivor |= std::mem::take(&mut contact.is_inherited);
+    }
+
+    pub(super) fn note_dead(&mut self, broker: BrokerId, now: Duration) {
+        self.contacts.entry(broker).and_modify(|contact| contact.dead_at = Some(now));
+    }
+
+    pub(super) fn dead_at(&self, broker: BrokerId) -> Option<Duration> {
+        self.contacts.get(&broker)?.dead_at
     }
 
     /// Whether the broker is one of those that the controller has inherited, and none of them has sent a heartbeat.

@@ -101,6 +101,16 @@ fn a_member_of_an_expired_isr_does_not_overrule_several_eligible_replicas() {
 }
 
 #[test]
+fn a_broker_that_is_known_to_be_dead_is_not_the_one_that_stays_eligible() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+    cluster.fail_over();
+    cluster.stop(&[3]);
+    cluster.expire();
+    assert_eq!(ids(&cluster.partition().eligible), [2]);
+}
+
+#[test]
 fn a_new_controller_fences_a_dead_broker_early_only_if_another_has_survived() {
     let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.fail_over();
