@@ -6,19 +6,26 @@ use storage::DirectoryStatus;
 use wire::ids::DirectoryId;
 
 use super::Pressure;
-use super::relief::Relief;
+use super::relief::{Followers, Relief};
 use crate::lifecycle::placed::healthy_in_sync;
 
 impl Pressure {
     pub(super) fn observe_relief(&self, id: DirectoryId, status: &DirectoryStatus) -> Relief {
-        let is_behind = || {
-            let image = self.image();
-            self.logs.partitions().into_iter().filter(|log| log.directory() == id).any(|log| {
-                let partition = image.partition(log.topic_id(), log.topic_partition().partition);
-                partition.is_some_and(|it| it.leader.is_some() && !it.isr.contains(&self.node_id))
-            })
-        };
-        self.reliefs.lock().entry(id).or_default().observe(status, is_behind, Instant::now())
+        self.reliefs.lock().entry(id).or_default().observe(status, || self.followers(id), Instant::now())
+    }
+
+    fn followers(&self, id: DirectoryId) -> Followers {
+        let image = self.image();
+        let logs = self.logs.partitions().into_iter().filter(|log| log.directory() == id);
+        let partitions =
+            logs.filter_map(|log| image.partition(log.topic_id(), log.topic_partition().partition));
+        let out_of_sync = partitions.filter(|partition| !partition.isr.contains(&self.node_id));
+        let states = out_of_sync.map(|partition| match partition.leader {
+            Some(_) => Followers::Behind,
+            None if partition.replicas.len() == 1 => Followers::InSync,
+            None => Followers::Leaderless,
+        });
+        states.max().unwrap_or(Followers::InSync)
     }
 
     /// Whether a partition lacks `min.insync.replicas` without this directory. Internal topics do not count, because a

@@ -1,6 +1,7 @@
 //! Follows a directory from its saturation through its return, so that a second `plimsoll free` does not delete again
 //! for the same shortage.
 
+use std::cell::LazyCell;
 use std::time::{Duration, Instant};
 
 use storage::{DirectoryStatus, State};
@@ -18,6 +19,15 @@ pub(super) struct Relief {
     pub(super) is_relieved: bool,
     /// It came back online and a follower has been behind ever since, even if it is saturated again.
     pub(super) has_backlog: bool,
+}
+
+/// The state of a directory's followers. The greatest one stands for all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Followers {
+    InSync,
+    /// One may have missed records, but has no leader to copy them from.
+    Leaderless,
+    Behind,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -44,17 +54,27 @@ pub(super) struct ReliefTracker {
     relieved_count: u64,
     /// When it was last seen saturated, and its phase. `None` once its relief has ended.
     last: Option<(Instant, Phase)>,
+    /// When it was last seen saturated, if a follower has had no leader since. Its catch-up is still to come.
+    postponed: Option<Instant>,
 }
 
 impl ReliefTracker {
-    /// `is_behind` tells whether a follower in the directory is out of sync.
     pub(super) fn observe(
         &mut self,
         status: &DirectoryStatus,
-        is_behind: impl FnOnce() -> bool,
+        followers: impl FnOnce() -> Followers,
         now: Instant,
     ) -> Relief {
         let is_recent = |at: Instant| now.duration_since(at) < RELIEF_MAX;
+        let followers = LazyCell::new(followers);
+        if let Some(saturated_at) = self.postponed
+            && is_recent(saturated_at)
+            && *followers != Followers::Leaderless
+        {
+            self.postponed = None;
+            self.last = Some((saturated_at, Phase::Behind { refilled_at: None }));
+        }
+
         let is_saturated = status.state == State::Saturated;
         if is_saturated || status.saturated_count > self.saturated_count {
             let refilled_at = match self.last {
@@ -63,6 +83,7 @@ impl ReliefTracker {
                 _ => None,
             };
             self.saturated_count = status.saturated_count;
+            self.postponed = None;
             self.last = Some((now, Phase::Behind { refilled_at }));
             if is_saturated {
                 self.relieved_count = status.relieved_count;
@@ -73,7 +94,12 @@ impl ReliefTracker {
         let Some((saturated_at, phase)) = self.last.take() else { return Relief::default() };
         let phase = match phase {
             _ if !is_recent(saturated_at) => return Relief::default(),
-            Phase::Behind { .. } if !is_behind() => Phase::CaughtUp { at: now },
+            Phase::Behind { .. } if *followers != Followers::Behind => {
+                if *followers == Followers::Leaderless {
+                    self.postponed = Some(saturated_at);
+                }
+                Phase::CaughtUp { at: now }
+            }
             Phase::CaughtUp { at } if now.duration_since(at) >= SPACE_AGE_MAX => {
                 Phase::Measured { left_bytes: status.usable_bytes }
             }
@@ -115,14 +141,21 @@ mod tests {
         }
     }
 
+    fn followers(is_behind: bool) -> Followers {
+        if is_behind { Followers::Behind } else { Followers::InSync }
+    }
+
     /// Observes a directory that was saturated once, unseen, and has room with 200 free bytes. Each sample has the
     /// seconds since the first, the free bytes, and whether a follower is behind.
     fn are_relieved<const N: usize>(samples: [(u64, u64, bool); N]) -> [bool; N] {
         let (mut tracker, start) = (ReliefTracker::default(), Instant::now());
-        assert_eq!(tracker.observe(&status(State::Online, 0, 100), || true, start), Relief::default());
+        assert_eq!(
+            tracker.observe(&status(State::Online, 0, 100), || Followers::Behind, start),
+            Relief::default()
+        );
         samples.map(|(seconds, free, is_behind)| {
             let now = start + Duration::from_secs(seconds);
-            let relief = tracker.observe(&status(State::Online, 1, free), || is_behind, now);
+            let relief = tracker.observe(&status(State::Online, 1, free), || followers(is_behind), now);
             if free >= 200 {
                 tracker.observe_room();
             }
@@ -143,8 +176,8 @@ mod tests {
     #[test]
     fn a_directory_that_starts_saturated_is_relieved_by_its_return() {
         let (mut tracker, now) = (ReliefTracker::default(), Instant::now());
-        tracker.observe(&status(State::Saturated, 0, 0), || false, now);
-        assert!(tracker.observe(&status(State::Online, 0, 100), || false, now).is_relieved);
+        tracker.observe(&status(State::Saturated, 0, 0), || Followers::InSync, now);
+        assert!(tracker.observe(&status(State::Online, 0, 100), || Followers::InSync, now).is_relieved);
     }
 
     #[test]
@@ -165,7 +198,7 @@ mod tests {
         let mut observe = |state, relieved_count, is_behind, hours| {
             let saturated_count = relieved_count + u64::from(state == State::Saturated);
             let status = DirectoryStatus { relieved_count, ..status(state, saturated_count, 0) };
-            let relief = tracker.observe(&status, || is_behind, start + hours * RELIEF_MAX);
+            let relief = tracker.observe(&status, || followers(is_behind), start + hours * RELIEF_MAX);
             assert!(state == State::Online || !relief.is_relieved);
             relief.has_backlog
         };

@@ -166,8 +166,12 @@ async fn the_keys_of_a_compacted_topic_go_only_after_the_records_of_a_log() {
 }
 
 /// Saturates broker 2, and makes it lack the last `records` of `t`.
-pub(super) async fn leave_backlog(cluster: &Cluster, segments: usize, records: u64) {
+async fn leave_backlog(cluster: &Cluster, segments: usize, records: u64) {
     write(cluster, "t", &[1, 2], segments).await;
+    add_backlog(cluster, records).await;
+}
+
+pub(super) async fn add_backlog(cluster: &Cluster, records: u64) {
     saturate_follower(cluster).await;
     for _ in 0..records {
         cluster.produce_until_accepted("t", "backlog", RECORD_BYTES).await;

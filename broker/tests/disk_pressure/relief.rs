@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::free_limits::{leave_backlog, throttle_follower};
+use super::free_limits::{add_backlog, throttle_follower};
 use super::support::*;
 use crate::cluster::until;
 use crate::commands::shell::Shell;
@@ -21,16 +21,29 @@ async fn check(seed: u64) {
     let backlog: u64 = random.random_range(if seed.is_multiple_of(2) { 100..160 } else { 0..40 });
     let left_bytes = random.random_range(10 * MIB..15 * MIB);
     let is_throttled = seed % 4 < 2;
+    let is_leader_away = seed % 8 >= 4;
     println!("seed {seed}: {backlog} records, {left_bytes} bytes left, throttled: {is_throttled}");
 
-    let cluster = start(2).await;
+    // Broker 1 is also the controller, and must stay.
+    let leader = if is_leader_away { 3 } else { 1 };
+    let mut cluster = start(leader.max(2)).await;
     let shell = Shell::new(cluster.address(1));
-    leave_backlog(&cluster, 32, backlog).await;
+    write(&cluster, "t", &[leader, 2], 32).await;
+    add_backlog(&cluster, backlog).await;
     if is_throttled {
         throttle_follower(&shell).await;
     }
+    if is_leader_away {
+        // Otherwise `free` would move the replica there.
+        leave_free(disk(&cluster, 1), LOW);
+        cluster.stop_member(leader).await;
+    }
     leave_free(disk(&cluster, 2), left_bytes + backlog * RECORD_BYTES as u64);
     until_directory(&cluster, 2, 0, "state", "online").await;
+    if is_leader_away {
+        tokio::time::sleep(2 * BETWEEN_RUNS).await;
+        cluster.start_member(leader).await;
+    }
     if is_throttled {
         tokio::time::sleep(BETWEEN_RUNS).await;
         shell.ok("plimsoll config set broker/2 follower.replication.throttled.rate=1000000000").await;
@@ -63,6 +76,14 @@ async fn the_space_that_a_backlog_takes_costs_no_records() {
 #[ignore = "long"]
 async fn long_the_space_that_any_backlog_takes_costs_no_records() {
     for seed in 1..4 {
+        check(seed).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_a_backlog_that_waits_for_its_leader_costs_no_records() {
+    for seed in [4, 6] {
         check(seed).await;
     }
 }
