@@ -187,6 +187,11 @@ impl Partition {
         let outcome = role.transition(event);
         if let Some(high_watermark) = outcome.high_watermark {
             self.log.set_high_watermark(high_watermark);
+            // Nothing else on the disk shows that these records outrank an uncommitted one of a later epoch, which
+            // another replica's snapshot may end in.
+            if role.leadership().is_some_and(Leadership::replicates_only_earlier_epochs) {
+                self.log.request_checkpoint();
+            }
         }
         drop(role);
         if outcome.role_changed {
@@ -279,6 +284,10 @@ impl Partition {
         let end = self.log.end_offset();
         if committed.min(end) > self.log.high_watermark() {
             self.log.set_high_watermark(committed.min(end));
+            // For the same reason as the leader in `step`.
+            if committed <= end && self.log.latest_epoch() < Some(from.epoch) {
+                self.log.request_checkpoint();
+            }
         }
         if leader_start > self.log.start_offset() {
             self.log.set_start_offset(leader_start.min(end)).await?;

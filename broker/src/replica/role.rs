@@ -331,6 +331,11 @@ impl Leadership {
         self.high_watermark >= self.epoch_start
     }
 
+    /// Whether it has followers, and has written no record in its epoch.
+    pub(crate) fn replicates_only_earlier_epochs(&self) -> bool {
+        !self.followers.is_empty() && self.end == self.epoch_start
+    }
+
     /// Whether every in-sync follower's log start offset has reached `start`.
     pub(crate) fn is_followed_from(&self, start: Offset) -> bool {
         let mut in_sync = self.followers.iter().filter(|f| self.isr.may_hold(f.replica));

@@ -31,6 +31,11 @@ impl PartitionLog {
         self.at().reader.set_high_watermark(offset);
     }
 
+    /// Has the high watermark checkpointed in the directory's next maintenance round, ahead of the interval.
+    pub fn request_checkpoint(&self) {
+        self.at().directory.outdate_checkpoints();
+    }
+
     /// The first offset of a transaction that is undecided, or the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
