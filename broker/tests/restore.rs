@@ -13,7 +13,7 @@ use crate::disk_pressure::support::{disk, segments};
 /// A leader epoch that is ahead of the clock until 2083, as if the original cluster's clock had been wrong.
 pub(crate) const FAR_AHEAD: i32 = 1_800_000_000;
 
-/// A copy of a stopped member's disk.
+/// A copy of the disk of a stopped or idle member.
 pub(crate) struct Snapshot(i32, TempDir);
 
 fn copy(from: &Path, to: &Path) {
@@ -106,6 +106,38 @@ async fn a_late_broker_gives_up_the_abandoned_records() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_controller_moves_past_epochs_that_are_ahead_of_its_clock() {
     restore_with_a_late_broker(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_uncommitted_record_of_a_later_epoch_replaces_no_committed_one() {
+    let settings = |_| vec![("log.flush.offset.checkpoint.interval.ms", "3600000".to_owned())];
+    let mut cluster = Cluster::start_with(3, settings).await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.configure((2, "t"), "min.insync.replicas", "2").await;
+    cluster.produce_until_accepted("t", "early", 100).await;
+    stop(&mut cluster, &[3, 2]).await;
+    for (id, key) in [(2, "committed later"), (3, "never committed")] {
+        start(&mut cluster, &[id]).await;
+        until("it leads alone", async || cluster.produce_with_acks("t", key, 100, 1).await.is_ok()).await;
+        stop(&mut cluster, &[id]).await;
+    }
+    let stale = Snapshot::take(&cluster, 3);
+
+    start(&mut cluster, &[2, 3]).await;
+    for id in [2, 3] {
+        let path = disk(&cluster, id).path().join("replication-offset-checkpoint");
+        until("the commit is checkpointed", async || fs::read_to_string(&path).unwrap().contains("t 0 2\n"))
+            .await;
+    }
+    let current = Snapshot::take(&cluster, 2);
+    stop(&mut cluster, &[2, 3]).await;
+
+    stale.restore(&cluster);
+    current.restore(&cluster);
+    start(&mut cluster, &[2, 3]).await;
+    cluster.produce_until_accepted("t", "last", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["early", "committed later", "last"]);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

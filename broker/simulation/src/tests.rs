@@ -94,7 +94,7 @@ fn small_plan(guarantee: Guarantee, events: Vec<Event>) -> Plan {
 fn restore() -> Vec<Event> {
     vec![
         Event::Operation(Operation::Snapshot(Target::All)),
-        Event::Disaster(Disaster::Restore { late: 1, delay_ms: 0 }),
+        Event::Disaster(Disaster::Restore { late: 1, delay_ms: 0, is_in_place: false }),
     ]
 }
 
@@ -171,7 +171,7 @@ fn allows_loss_after_a_drain(replicas: usize) -> anyhow::Result<bool> {
         Operation::Snapshot(Target::Node(drained)),
     ];
     let mut events = Vec::from(operations.map(Event::Operation));
-    events.push(Event::Disaster(Disaster::Restore { late: 1, delay_ms: 0 }));
+    events.push(Event::Disaster(Disaster::Restore { late: 1, delay_ms: 0, is_in_place: false }));
     let mut plan = small_plan(Guarantee::Idempotent, events);
     plan.cluster.brokers = (1..=drained).collect();
     plan.cluster.settings.insert("offsets.topic.replication.factor".to_owned(), replicas.to_string());

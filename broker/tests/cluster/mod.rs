@@ -302,6 +302,16 @@ impl Cluster {
 
     /// Sends one batch of about `bytes` to the leader; returns its offset.
     pub(crate) async fn produce(&self, topic: &str, value: &str, bytes: usize) -> Result<i64, Refused> {
+        self.produce_with_acks(topic, value, bytes, -1).await
+    }
+
+    pub(crate) async fn produce_with_acks(
+        &self,
+        topic: &str,
+        value: &str,
+        bytes: usize,
+        acks: i16,
+    ) -> Result<i64, Refused> {
         let via = self.members.iter().find(|member| member.node.is_some()).unwrap().id;
         let refused = |error, message| Refused { error, message };
         let partition = self.partition(topic, via).await;
@@ -316,7 +326,7 @@ impl Cluster {
         let data = PartitionProduceData::default().with_records(Some(batch.build()));
         let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
         let request =
-            ProduceRequest::default().with_acks(-1).with_timeout_ms(10_000).with_topic_data(vec![data]);
+            ProduceRequest::default().with_acks(acks).with_timeout_ms(10_000).with_topic_data(vec![data]);
         let mut response = self.client(leader).await.call_at(request, 11).await.unwrap();
         let answer = response.responses.remove(0).partition_responses.remove(0);
         match ResponseError::try_from_code(answer.error_code) {

@@ -20,6 +20,7 @@ pub fn alter_partition(
 ) -> Result<AlterPartitionResponse, ApiError> {
     let leader = BrokerId(request.broker_id.0);
     draft.check_epoch(leader, BrokerEpoch(request.broker_epoch))?;
+    draft.sessions.inherited_isrs.note_contact(leader);
     let topics = request.topics.into_iter().map(|topic| {
         let topic_id = TopicId(topic.topic_id);
         let partitions = topic.partitions.iter().map(|proposed| {

@@ -161,6 +161,7 @@ pub fn heartbeat(
     let epoch = draft.check_epoch(id, BrokerEpoch(request.broker_epoch))?;
     let applied = Offset(request.current_metadata_offset);
     draft.sessions.record_heartbeat(id, applied, draft.now);
+    draft.sessions.inherited_isrs.note_contact(id);
     draft.finish_held_reassignments();
 
     let offline: Vec<DirectoryId> = request.offline_log_dirs.iter().copied().map(DirectoryId).collect();
@@ -244,30 +245,16 @@ impl Draft<'_> {
 
     /// Fences the brokers whose sessions had expired at `at`, and that have sent no heartbeat since.
     pub(super) fn fence_expired_at(&mut self, at: std::time::Duration) {
-        let mut expired = self.sessions.expired(at);
-        // The last one stays eligible, so it should be one that is running again.
-        expired.sort_by_key(|broker| std::cmp::Reverse(self.sessions.dead_at(*broker)));
-        let before = self.image().clone();
-        for &broker in &expired {
+        for broker in self.sessions.expired(at) {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");
             self.end_session(broker);
         }
-        let after = self.image().clone();
-        self.sessions.expired_isrs.note(&before, &after, &expired, self.now);
     }
 
     /// Ends the session of a broker whose process is known to have exited, unless it has registered again
     /// since.
-    ///
-    /// If no broker has outlived the last controller, their sessions are left to expire at once. Fencing one earlier
-    /// would only move its leaderships to other dead brokers, and keep its log out of unclean recovery.
     pub fn fence_dead(&mut self, id: BrokerId, epoch: BrokerEpoch) {
-        if self.check_epoch(id, epoch).is_err() {
-            return;
-        }
-        if self.sessions.is_silent_with_all(id) {
-            self.sessions.note_dead(id, self.now);
-        } else {
+        if self.check_epoch(id, epoch).is_ok() {
             tracing::info!(broker = %id, "a broker's process has ended");
             self.end_session(id);
         }

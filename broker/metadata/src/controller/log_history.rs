@@ -63,6 +63,12 @@ impl LogHistory {
         let writer = self.epochs.iter().rfind(|EpochStart(_, first)| *first < end.offset);
         end.offset <= self.start || writer.is_some_and(|EpochStart(epoch, _)| *epoch == end.epoch)
     }
+
+    /// Whether a later leader than that of `end` wrote a record before it. An earlier one would prove no divergence,
+    /// because the copy of a compacted log can lack whole epochs.
+    pub(super) fn diverges_before(&self, end: LogEnd) -> bool {
+        self.epochs.iter().any(|EpochStart(epoch, first)| *epoch > end.epoch && *first < end.offset)
+    }
 }
 
 impl Field for EpochStart {

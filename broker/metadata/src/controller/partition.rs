@@ -55,13 +55,8 @@ impl Draft<'_> {
         let min_isr = min_isr(self.image(), self.topic_name(topic), &next.replicas);
         eligibility::track(&before, &mut next, has_elr(self.image()), loss);
         eligibility::prune(&mut next, min_isr);
-        if let Some(Loss::Everything(broker)) = loss {
-            self.sessions.expired_isrs.remove_member((topic, index), broker);
-        }
+        self.sessions.inherited_isrs.note_change((topic, index), &before, loss);
         self.elect((topic, index), &mut next, election);
-        if next.leader.is_some() {
-            self.sessions.expired_isrs.forget((topic, index));
-        }
         eligibility::prune(&mut next, min_isr);
         self.debug_check(&before, &next, min_isr);
         let Some(change) = difference(&before, &next) else { return false };

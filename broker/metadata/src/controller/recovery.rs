@@ -8,18 +8,27 @@
 //! of them when the ISR became too small, and they are in the ELR or the last known ELR. A crash loses only the end of
 //! a log, so each of those logs is a prefix of the committed records or contains them all, and one contains them all.
 //! Epochs only rise along a log, so no prefix ranks above that one.
+//!
+//! A restored snapshot breaks that assumption, because it can end in records that its replica has truncated since. So
+//! a log does not count if it diverges below another one's high watermark, and the rest of an
+//! [inherited ISR](super::inherited_isr) counts too. After a mere crash even a false high watermark is harmless: a log
+//! that diverges from another member's does so after the committed records, so both contain them.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
 use wire::ids::{BrokerId, DirectoryId, TopicId};
 
 use super::draft::Draft;
 use super::eligibility::Loss;
-use super::expired_isr;
 use super::log_history::LogHistory;
 use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
+use super::min_isr::min_isr;
 use super::partition::Election;
 use crate::image::PartitionImage;
+
+/// How long the rest of an inherited ISR is awaited once the eligible replicas are back.
+const INHERITED_WAIT: Duration = Duration::from_secs(25);
 
 /// The state of an unclean recovery, for a partition that no member of the ISR or ELR can lead.
 pub(super) struct Recovery<'a> {
@@ -48,67 +57,79 @@ impl Recovery<'_> {
         };
         if self.required().any(|broker| self.end(broker).is_none())
             || partition.replicas.iter().any(is_about_to_report)
-            || self.starting_members().next().is_some()
+            || !self.starting_members().is_empty()
         {
             return None;
         }
-        let best = partition.replicas.iter().map(|broker| self.rank(*broker)).max();
-        self.best_available().filter(|broker| Some(self.rank(*broker)) == best)
+        let baseline = self.baseline();
+        let best = partition.replicas.iter().map(|broker| self.rank(*broker, baseline)).max();
+        self.best_available().filter(|broker| Some(self.rank(*broker, baseline)) == best)
     }
 
     /// The replica with the best log among those that can lead now. The last leader wins a tie.
     pub(super) fn best_available(&self) -> Option<BrokerId> {
         let replicas = self.partition.last_eligible.iter().chain(&self.partition.replicas).copied();
         let available = replicas.filter(|broker| self.draft.can_lead(self.partition, *broker));
+        let baseline = self.baseline();
         // Rank a replica that has not reported its log above one known to be empty.
-        available.min_by_key(|broker| (self.end(*broker) == Some(LogEnd::EMPTY), Reverse(self.rank(*broker))))
+        available.min_by_key(|broker| {
+            (self.end(*broker) == Some(LogEnd::EMPTY), Reverse(self.rank(*broker, baseline)))
+        })
     }
 
     /// Orders the logs: first those that contain the baseline, then by their ends.
-    fn rank(&self, broker: BrokerId) -> (bool, Option<LogEnd>) {
-        (self.contains(broker, self.baseline()), self.end(broker))
+    fn rank(&self, broker: BrokerId, baseline: LogEnd) -> (bool, Option<LogEnd>) {
+        (self.contains(broker, baseline), self.end(broker))
     }
 
     /// Whether a broker has reported a log that has the record before `point`.
     fn contains(&self, broker: BrokerId, point: LogEnd) -> bool {
         let Some(end) = self.end(broker) else { return false };
-        let history = self.draft.sessions.log_history(broker, self.id);
         // Two logs that end in the same epoch are prefixes of that leader's log.
         let agrees = point.offset == LogEnd::EMPTY.offset
             || end.epoch == point.epoch
-            || history.is_some_and(|history| history.agrees_at(point));
+            || self.history(broker).is_some_and(|history| history.agrees_at(point));
         end.offset >= point.offset && agrees
     }
 
     /// The best end among the replicas that last had all committed records. Each of their logs is a prefix of the
     /// committed records or an extension of them, so the best one has every committed record that any of them has.
     fn baseline(&self) -> LogEnd {
-        let brokers =
-            self.last_complete().chain(self.expired_members().filter(|it| self.may_be_current(*it)));
-        brokers.filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
+        let inherited = self.inherited();
+        let histories =
+            self.last_complete().chain(inherited.clone()).filter_map(|broker| self.history(broker));
+        let committed = histories.map(|history| history.committed).max().unwrap_or(LogEnd::EMPTY);
+
+        // Where the histories prove nothing, the eligible replicas count and the others do not.
+        let has_diverged =
+            |broker| self.history(broker).is_some_and(|history| history.diverges_before(committed));
+        let eligible = self.last_complete().filter(|broker| !has_diverged(*broker));
+        let others = inherited.filter(|broker| self.contains(*broker, committed));
+        eligible.chain(others).filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
     }
 
-    fn expired_members(&self) -> impl Iterator<Item = BrokerId> {
-        let members = self.draft.sessions.expired_isrs.members(self.id).iter().copied();
-        members.filter(|member| self.partition.replicas.contains(member))
+    /// The members of the inherited ISR that are no longer eligible. None are needed if too few replicas are left to
+    /// have committed a record without an eligible one.
+    fn inherited(&self) -> impl Iterator<Item = BrokerId> + Clone {
+        let Self { draft, id, partition } = *self;
+        let mut members = draft.sessions.inherited_isrs.members(id);
+        let others =
+            partition.replicas.iter().copied().filter(|it| self.last_complete().all(|member| member != *it));
+        if !members.is_empty()
+            && others.clone().count() < min_isr(draft.image(), draft.topic_name(id.0), &partition.replicas)
+        {
+            members = &[];
+        }
+        others.filter(move |broker| members.contains(broker))
     }
 
-    /// Whether a log has every record that the eligible replicas know to be committed. Otherwise it is the stale one.
-    fn may_be_current(&self, broker: BrokerId) -> bool {
-        self.last_complete().all(|eligible| {
-            let history = self.draft.sessions.log_history(eligible, self.id);
-            let committed = history.map(|history| history.committed).or_else(|| self.end(eligible));
-            committed.is_none_or(|committed| self.contains(broker, committed))
-        })
-    }
-
-    /// The members of an expired ISR that may still be starting.
-    fn starting_members(&self) -> impl Iterator<Item = BrokerId> {
+    /// The members of the inherited ISR that may still be starting.
+    fn starting_members(&self) -> Vec<BrokerId> {
         let Draft { sessions, now, .. } = self.draft;
-        let is_awaited = sessions.expired_isrs.is_awaited(self.id, *now);
-        self.expired_members().filter(move |member| {
-            is_awaited && self.draft.reports_logs(*member) && self.state(*member).is_none()
-        })
+        if *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
+            return Vec::new();
+        }
+        self.inherited().filter(|it| self.draft.reports_logs(*it) && self.state(*it).is_none()).collect()
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {
@@ -156,6 +177,12 @@ impl Recovery<'_> {
 
     fn end(&self, broker: BrokerId) -> Option<LogEnd> {
         self.state(broker)?.end()
+    }
+
+    /// The history of a log whose report is current.
+    fn history(&self, broker: BrokerId) -> Option<&LogHistory> {
+        self.end(broker)?;
+        self.draft.sessions.log_history(broker, self.id)
     }
 
     /// The replicas that block unclean recovery: their log ends are needed, but the broker is down or the log is
@@ -208,7 +235,7 @@ impl Draft<'_> {
             return;
         }
         let brokers = recovery.blockers();
-        let starting = Vec::from_iter(recovery.starting_members());
+        let starting = recovery.starting_members();
         if !brokers.is_empty() {
             tracing::warn!(
                 partition = %format_args!("{}-{index}", self.topic_name(topic)),
@@ -220,7 +247,7 @@ impl Draft<'_> {
             tracing::info!(
                 partition = %format_args!("{}-{index}", self.topic_name(topic)),
                 brokers = ?starting,
-                wait_max = ?expired_isr::WAIT,
+                wait_max = ?INHERITED_WAIT,
                 "the election waits for these brokers, which were in the ISR"
             );
         }

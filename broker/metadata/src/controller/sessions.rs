@@ -7,7 +7,7 @@ use std::time::Duration;
 use wire::ids::{BrokerId, Offset, TopicId};
 
 use super::epoch_floor::EpochFloors;
-use super::expired_isr::ExpiredIsrs;
+use super::inherited_isr::InheritedIsrs;
 use super::log_history::LogHistory;
 use super::log_report::LogReport;
 
@@ -15,6 +15,7 @@ use super::log_report::LogReport;
 #[derive(Clone, Debug, Default)]
 struct Session {
     at: Duration,
+    began_at: Duration,
     /// The metadata offset that the broker has applied.
     applied: Offset,
     /// The metadata offset at which controlled shutdown moved this broker's leaderships. The other brokers must
@@ -26,10 +27,12 @@ struct Session {
     histories: BTreeMap<(TopicId, i32), LogHistory>,
     /// Whether the session was extended since the last heartbeat.
     is_extended: bool,
-    /// Whether the session began when the controller became active, and has had no heartbeat.
-    is_inherited: bool,
-    /// When the broker was last found dead without being fenced for it.
-    dead_at: Option<Duration>,
+}
+
+impl Session {
+    fn new(now: Duration) -> Self {
+        Self { at: now, began_at: now, ..Self::default() }
+    }
 }
 
 /// The heartbeat sessions of the brokers.
@@ -37,14 +40,14 @@ struct Session {
 pub struct Sessions {
     timeout: Duration,
     contacts: BTreeMap<BrokerId, Session>,
-    /// Whether an inherited session has had a heartbeat.
-    has_survivor: bool,
+    /// When the sessions that this controller has inherited expire. Until then they can keep new processes out.
+    inherited_until: Duration,
     /// Whether a pause set by the `movements.held` config may have kept a reassignment from completing. Initially
     /// true, so that a new controller checks.
     pub(super) has_held_reassignments: bool,
     /// Set when the controller becomes active.
     pub(super) epoch_floors: EpochFloors,
-    pub(super) expired_isrs: ExpiredIsrs,
+    pub(super) inherited_isrs: InheritedIsrs,
 }
 
 impl Sessions {
@@ -55,39 +58,24 @@ impl Sessions {
         Self {
             timeout,
             contacts: BTreeMap::new(),
-            has_survivor: false,
+            inherited_until: Duration::ZERO,
             has_held_reassignments: true,
             epoch_floors: EpochFloors::default(),
-            expired_isrs: ExpiredIsrs::default(),
+            inherited_isrs: InheritedIsrs::default(),
         }
     }
 
     /// Begins a session for each of the brokers, and forgets all others.
     pub fn restart(&mut self, brokers: impl Iterator<Item = BrokerId>, now: Duration) {
-        let session = Session { at: now, is_inherited: true, ..Session::default() };
-        self.contacts = brokers.map(|broker| (broker, session.clone())).collect();
-        self.has_survivor = false;
+        self.contacts = brokers.map(|broker| (broker, Session::new(now))).collect();
+        self.inherited_until = now + self.timeout;
+        self.inherited_isrs = InheritedIsrs::new(self.contacts.keys().copied());
         self.has_held_reassignments = true;
-        self.expired_isrs = ExpiredIsrs::default();
     }
 
     pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {
-        let contact = self.contacts.entry(broker).or_default();
+        let contact = self.contacts.entry(broker).or_insert_with(|| Session::new(now));
         (contact.at, contact.applied, contact.is_extended) = (now, applied, false);
-        self.has_survivor |= std::mem::take(&mut contact.is_inherited);
-    }
-
-    pub(super) fn note_dead(&mut self, broker: BrokerId, now: Duration) {
-        self.contacts.entry(broker).and_modify(|contact| contact.dead_at = Some(now));
-    }
-
-    pub(super) fn dead_at(&self, broker: BrokerId) -> Option<Duration> {
-        self.contacts.get(&broker)?.dead_at
-    }
-
-    /// Whether the broker is one of those that the controller has inherited, and none of them has sent a heartbeat.
-    pub(super) fn is_silent_with_all(&self, broker: BrokerId) -> bool {
-        !self.has_survivor && self.contacts.get(&broker).is_some_and(|contact| contact.is_inherited)
     }
 
     /// Gives each session at least half a timeout from `now`, because the controller has not been listening. A session
@@ -133,6 +121,12 @@ impl Sessions {
 
     pub(super) fn is_alive(&self, broker: BrokerId, now: Duration) -> bool {
         self.contacts.get(&broker).is_some_and(|contact| now.saturating_sub(contact.at) < self.timeout)
+    }
+
+    /// When a broker that was started together with these could have registered.
+    pub(super) fn expected_with(&self, brokers: impl Iterator<Item = BrokerId>) -> Duration {
+        let sessions = brokers.filter_map(|broker| self.contacts.get(&broker));
+        sessions.map(|session| session.began_at).fold(self.inherited_until, Duration::max)
     }
 
     /// Returns the metadata offset at which controlled shutdown moved leadership off `broker`. The first call records

@@ -126,9 +126,10 @@ impl Cluster {
         }
     }
 
-    /// Makes another controller active, which inherits the sessions of all brokers.
+    /// Makes another controller active, which inherits the sessions of the unfenced brokers.
     pub(crate) fn fail_over(&mut self) {
-        self.sessions.restart(self.image.brokers().map(|broker| broker.id), self.now);
+        let unfenced = self.image.brokers().filter(|broker| !broker.fenced);
+        self.sessions.restart(unfenced.map(|broker| broker.id), self.now);
     }
 
     /// Lets every session expire at once.

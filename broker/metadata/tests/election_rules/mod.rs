@@ -6,3 +6,4 @@ mod model;
 mod reassignment;
 mod recovery;
 mod replica_limit;
+mod restore;

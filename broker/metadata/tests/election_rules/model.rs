@@ -24,7 +24,7 @@ enum Process {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-enum Disk {
+pub(super) enum Disk {
     #[default]
     Healthy,
     /// Saturated, and serving from the reserve.
@@ -46,7 +46,7 @@ struct Replica {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Action {
+pub(super) enum Action {
     Append,
     /// A follower truncates to its leader's log, or else copies one record.
     Fetch,
@@ -55,7 +55,7 @@ enum Action {
     Stop,
     /// The broker crashes, and keeps this many records.
     Crash(usize),
-    /// Every broker crashes, and their sessions expire at once. This one keeps this many records.
+    /// Every broker crashes, together with the controller. This one keeps this many records.
     CrashAll(usize),
     /// The broker restarts without the log.
     LoseLog,
@@ -65,13 +65,13 @@ enum Action {
 }
 
 #[derive(Clone)]
-struct State {
-    cluster: Cluster,
+pub(super) struct State {
+    pub(super) cluster: Cluster,
     replicas: [Replica; 3],
-    committed: Vec<i32>,
+    pub(super) committed: Vec<i32>,
     appends: usize,
     /// What the controller remembers of [`Action::CrashAll`].
-    expired_isr: Vec<i32>,
+    inherited_isr: Vec<i32>,
 }
 
 impl State {
@@ -88,7 +88,7 @@ impl State {
         let mut sets = [&partition.isr, &partition.eligible, &partition.last_eligible].map(|set| ids(set));
         sets[0].sort_unstable();
         let has_written = epochs.contains(&partition.leader_epoch.0);
-        let sets = (sets, self.expired_isr.clone());
+        let sets = (sets, self.inherited_isr.clone());
         (replicas, ranked(&self.committed), self.appends, has_written, self.cluster.leader(), sets)
     }
 
@@ -96,8 +96,12 @@ impl State {
         &self.replicas[id as usize - 1]
     }
 
+    pub(super) fn log(&self, id: i32) -> &[i32] {
+        &self.replica(id).log
+    }
+
     fn leader_log(&self) -> Option<&[i32]> {
-        self.cluster.leader().map(|id| &*self.replica(id).log)
+        self.cluster.leader().map(|id| self.log(id))
     }
 
     fn set_isr(&mut self, change: impl FnOnce(&mut Vec<i32>)) -> Option<()> {
@@ -130,7 +134,7 @@ impl fmt::Debug for State {
 }
 
 #[derive(Clone, Copy)]
-struct Elections {
+pub(super) struct Elections {
     min_isr: usize,
     /// Whether replicas lose records. As in KIP-966, fewer than `min_isr` do before the ISR is large enough again.
     has_losses: bool,
@@ -140,11 +144,23 @@ struct Elections {
     disks: &'static [Disk],
     /// The log start offset that replicas report. A false one makes every log seem to contain every other.
     reported_start: i64,
+    /// The high watermark that replicas report if they have that many records, committed or not.
+    reported_high_watermark: usize,
 }
 
 impl Elections {
-    const SMALL: Self =
-        Self { min_isr: 2, has_losses: false, has_outages: false, disks: &[], reported_start: 0 };
+    const SMALL: Self = Self {
+        min_isr: 2,
+        has_losses: false,
+        has_outages: false,
+        disks: &[],
+        reported_start: 0,
+        reported_high_watermark: 0,
+    };
+
+    pub(super) const fn with_min_isr(min_isr: usize) -> Self {
+        Self { min_isr, ..Self::SMALL }
+    }
 
     fn apply(&self, state: &mut State, id: i32, action: Action) -> Option<()> {
         let leader_log = state.leader_log().unwrap_or_default().to_vec();
@@ -177,12 +193,13 @@ impl Elections {
                 for replica in state.replicas.iter_mut().filter(|it| it.process == Process::Running) {
                     replica.process = Process::Crashed;
                 }
-                state.expired_isr = ids(&state.cluster.partition().isr);
-                state.expired_isr.sort_unstable();
+                state.inherited_isr = ids(&state.cluster.partition().isr);
+                state.inherited_isr.sort_unstable();
+                state.cluster.fail_over();
                 state.cluster.expire();
             }
             Action::LoseLog => {
-                state.expired_isr.retain(|member| *member != id);
+                state.inherited_isr.retain(|member| *member != id);
                 *replica = Replica { is_lossy: true, disk: replica.disk, ..Replica::default() };
                 state.register(id, true);
                 state.cluster.report(id, LogState::Missing);
@@ -195,7 +212,8 @@ impl Elections {
             }
             Action::Report => {
                 replica.has_reported = true;
-                state.cluster.report_log(id, self.reported_start, &replica.log);
+                let high_watermark = self.reported_high_watermark.min(replica.log.len());
+                state.cluster.report_committed(id, self.reported_start, &replica.log, high_watermark);
             }
             Action::Become(disk) => {
                 replica.disk = disk;
@@ -223,7 +241,7 @@ impl Model for Elections {
             replicas: Default::default(),
             committed: Vec::new(),
             appends: 0,
-            expired_isr: Vec::new(),
+            inherited_isr: Vec::new(),
         };
         state.cluster.configure(TOPIC, MIN_ISR, Some(["1", "2", "3"][self.min_isr - 1])).unwrap();
         for id in [3, 2, 1] {
@@ -277,7 +295,7 @@ impl Model for Elections {
         self.apply(&mut state, id, action)?;
         let partition = state.cluster.partition().clone();
         if partition.leader.is_some() {
-            state.expired_isr.clear();
+            state.inherited_isr.clear();
         }
         let is_new_epoch = partition.leader_epoch != before.cluster.partition().leader_epoch;
         for (id, replica) in (1..).zip(&mut state.replicas) {
@@ -349,6 +367,12 @@ fn soak_no_lost_log_loses_a_committed_record() {
 
 #[test]
 #[ignore = "long"]
+fn soak_no_false_high_watermark_loses_a_committed_record() {
+    check(Elections { has_losses: true, reported_high_watermark: 1, ..Elections::SMALL });
+}
+
+#[test]
+#[ignore = "long"]
 fn soak_no_outage_loses_a_committed_record() {
     check(Elections { has_outages: true, min_isr: 1, ..Elections::SMALL });
 }
@@ -368,6 +392,6 @@ fn soak_no_saturated_replica_loses_a_committed_record() {
 #[test]
 #[ignore = "long"]
 fn soak_no_other_min_isr_loses_a_committed_record() {
-    check(Elections { min_isr: 1, ..Elections::SMALL });
+    check(Elections::with_min_isr(1));
     check(Elections { min_isr: 3, has_losses: true, ..Elections::SMALL });
 }

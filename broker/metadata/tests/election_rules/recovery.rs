@@ -50,10 +50,17 @@ fn a_replica_that_was_out_of_sync_leads_only_if_it_has_what_the_eligible_ones_ha
     }
 }
 
-/// A cluster whose sessions have all expired, and in which only broker 3 is still eligible.
-fn expired_cluster() -> Cluster {
+/// A new controller, with `min.insync.replicas=1`.
+fn failed_over_cluster() -> Cluster {
     let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+    cluster.fail_over();
+    cluster
+}
+
+/// The same after its sessions have expired. Only broker 3 is still eligible.
+fn expired_cluster() -> Cluster {
+    let mut cluster = failed_over_cluster();
     cluster.expire();
     assert_eq!(ids(&cluster.partition().eligible), [3]);
     cluster
@@ -79,7 +86,7 @@ fn an_old_snapshot_of_the_eligible_replica_does_not_replace_the_rest_of_its_isr(
 }
 
 #[test]
-fn a_member_of_an_expired_isr_does_not_count_if_it_lacks_a_committed_record() {
+fn a_member_of_an_inherited_isr_does_not_count_if_it_lacks_a_committed_record() {
     for (high_watermark, leader) in [(1, 1), (2, 3)] {
         let mut cluster = expired_cluster();
         start_with_log(&mut cluster, 1, &[0, 1]);
@@ -91,8 +98,9 @@ fn a_member_of_an_expired_isr_does_not_count_if_it_lacks_a_committed_record() {
 }
 
 #[test]
-fn a_member_of_an_expired_isr_does_not_overrule_several_eligible_replicas() {
+fn a_member_of_an_inherited_isr_does_not_overrule_several_eligible_replicas() {
     let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.fail_over();
     cluster.expire();
     start_with_log(&mut cluster, 1, &[0, 1]);
     start_with_log(&mut cluster, 2, &[0, 0, 0]);
@@ -102,39 +110,71 @@ fn a_member_of_an_expired_isr_does_not_overrule_several_eligible_replicas() {
 
 #[test]
 fn a_broker_that_is_known_to_be_dead_is_not_the_one_that_stays_eligible() {
-    let mut cluster = Cluster::new(&[1, 2, 3]);
-    cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
-    cluster.fail_over();
+    let mut cluster = failed_over_cluster();
     cluster.stop(&[3]);
     cluster.expire();
     assert_eq!(ids(&cluster.partition().eligible), [2]);
 }
 
 #[test]
-fn a_new_controller_fences_a_dead_broker_early_only_if_another_has_survived() {
-    let mut cluster = Cluster::new(&[1, 2, 3]);
+fn an_inherited_isr_counts_if_its_members_could_have_committed_without_the_eligible_ones() {
+    let mut cluster = Cluster::new(&[1, 2, 3, 4]);
     cluster.fail_over();
-    cluster.start_unclean(5);
-    cluster.stop(&[1]);
-    assert_eq!(ids(&cluster.partition().isr), [1, 2, 3]);
-    cluster.unfence(3);
-    cluster.stop(&[1]);
-    assert_eq!((cluster.leader(), ids(&cluster.partition().isr)), (Some(2), vec![2, 3]));
+    cluster.expire();
+    for (id, log) in [(4, [0, 0]), (3, [0, 0]), (2, [0, 1]), (1, [0, 1])] {
+        start_with_log(&mut cluster, id, &log);
+    }
+    assert_eq!(cluster.leader(), Some(1));
 }
 
 #[test]
-fn an_expired_isr_is_awaited_for_25_seconds() {
-    let mut cluster = expired_cluster();
-    cluster.now += Duration::from_secs(24);
-    start_with_log(&mut cluster, 3, &[0]);
-    assert_eq!(cluster.leader(), None);
-    cluster.now += Duration::from_secs(1);
-    cluster.report_log(3, 0, &[0]);
-    assert_eq!(cluster.leader(), Some(3));
+fn an_inherited_isr_does_not_count_once_its_leader_is_heard_from() {
+    for is_heartbeat in [false, true] {
+        let mut cluster = failed_over_cluster();
+        cluster.stop(&[3]);
+        if is_heartbeat {
+            cluster.unfence(1);
+        } else {
+            cluster.set_isr(&[1]).unwrap();
+        }
+        cluster.stop(&[2, 1]);
+        start_with_log(&mut cluster, 3, &[0, 1]);
+        start_with_log(&mut cluster, 1, &[0, 0]);
+        assert_eq!(cluster.leader(), Some(1));
+    }
 }
 
 #[test]
-fn an_expired_isr_delays_no_clean_or_forced_election() {
+fn an_eligible_replica_does_not_count_if_it_diverges_below_a_high_watermark() {
+    // The second log is a compacted copy, which lacks epoch 1.
+    for (log, leader) in [([0, 2, 2], 2), ([0, 0, 2], 3), ([0, 1, 2], 3)] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.stop(&[1, 2, 3]);
+        start_with_log(&mut cluster, 3, &log);
+        cluster.start_unclean(2);
+        cluster.report_committed(2, 0, &[0, 1], 2);
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+}
+
+#[test]
+fn an_inherited_isr_is_awaited_for_25_seconds_after_it_could_have_registered() {
+    for (start_seconds, election_seconds) in [(1, 34), (9, 34), (600, 625)] {
+        let mut cluster = failed_over_cluster();
+        cluster.stop(&[1, 2, 3]);
+        cluster.now = Duration::from_secs(start_seconds);
+        cluster.start_unclean(3);
+        for (seconds, leader) in [(election_seconds - 1, None), (election_seconds, Some(3))] {
+            cluster.now = Duration::from_secs(seconds);
+            cluster.unfence(3);
+            cluster.report_log(3, 0, &[0]);
+            assert_eq!(cluster.leader(), leader);
+        }
+    }
+}
+
+#[test]
+fn an_inherited_isr_delays_no_clean_or_forced_election() {
     let mut cluster = expired_cluster();
     cluster.start_clean(3);
     assert_eq!(cluster.leader(), Some(3));
@@ -146,7 +186,7 @@ fn an_expired_isr_delays_no_clean_or_forced_election() {
 }
 
 #[test]
-fn an_expired_isr_does_not_count_once_there_was_a_leader() {
+fn an_inherited_isr_does_not_count_once_there_was_a_leader() {
     let mut cluster = expired_cluster();
     cluster.start_clean(3);
     cluster.stop(&[3]);
@@ -156,7 +196,7 @@ fn an_expired_isr_does_not_count_once_there_was_a_leader() {
 }
 
 #[test]
-fn a_member_of_an_expired_isr_does_not_count_once_it_has_lost_its_log() {
+fn a_member_of_an_inherited_isr_does_not_count_once_it_has_lost_its_log() {
     let mut cluster = expired_cluster();
     cluster.register(1, false, &[directory(1)]).unwrap();
     cluster.report(1, LogState::Missing);

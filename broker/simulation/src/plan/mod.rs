@@ -300,7 +300,13 @@ pub(crate) enum Operation {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Disaster {
     /// Every node returns to its snapshot. One of them starts late.
-    Restore { late: NodeId, delay_ms: u64 },
+    Restore {
+        late: NodeId,
+        delay_ms: u64,
+        /// Without a reboot, a broker holds its old lock file, and registers before its old session expires.
+        #[serde(default)]
+        is_in_place: bool,
+    },
     /// The operator runs `rebuild-topics`.
     LoseDisks { of_brokers: bool, of_controllers: bool },
 }
@@ -374,6 +380,10 @@ impl Default for Cluster {
 impl Cluster {
     pub(crate) fn nodes(&self) -> Vec<NodeId> {
         (1..=self.brokers.iter().copied().fold(self.controllers, usize::max)).collect()
+    }
+
+    pub(crate) fn has_elr(&self) -> bool {
+        !self.features.iter().any(|feature| feature.starts_with("eligible"))
     }
 
     /// The value of a numeric broker key, or its default.

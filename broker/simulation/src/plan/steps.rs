@@ -238,6 +238,10 @@ fn add_rare_event(plan: &Plan, incidents: &mut [Vec<Step>], random: &mut Random)
             let returns_after_ms = if random.percent(40) { Some(random.between(0, 60_000)) } else { None };
             add(random.index(count), Event::Operation(Operation::RemoveVoter { node, returns_after_ms }));
         }
+        0 if cluster.has_elr() && cluster.brokers.len() > 1 => {
+            let steps = restore_of_stale_broker(plan, random);
+            incidents[middle].extend(steps);
+        }
         0..=2 => {
             let (first, spread) = (random.index(middle.max(1)), random.pick(&[1, 2, 3]));
             for node in &nodes {
@@ -246,13 +250,7 @@ fn add_rare_event(plan: &Plan, incidents: &mut [Vec<Step>], random: &mut Random)
                     Event::Operation(Operation::Snapshot(Target::Node(*node))),
                 );
             }
-            add(
-                middle,
-                Event::Disaster(Disaster::Restore {
-                    late: random.pick(&nodes),
-                    delay_ms: random.pick(&[0, 30_000]),
-                }),
-            );
+            add(middle, restore(plan, random));
         }
         3..=8 if cluster.is_tiered || random.percent(20) => {
             let (of_brokers, of_controllers) =
@@ -267,4 +265,28 @@ fn add_rare_event(plan: &Plan, incidents: &mut [Vec<Step>], random: &mut Random)
         }
         _ => {}
     }
+}
+
+fn restore(plan: &Plan, random: &mut Random) -> Event {
+    Event::Disaster(Disaster::Restore {
+        late: random.pick(&plan.cluster.nodes()),
+        delay_ms: random.pick(&[0, 30_000]),
+        is_in_place: random.percent(50),
+    })
+}
+
+/// Takes one broker's snapshot while it is cut off, and the others' once it has truncated its logs and is in sync.
+fn restore_of_stale_broker(plan: &Plan, random: &mut Random) -> Vec<Step> {
+    let stale = random.pick(&plan.cluster.brokers);
+    let isolate = Fault::Isolate { inbound: true, outbound: true, from_clients: false };
+    let snapshot = |node| Event::Operation(Operation::Snapshot(Target::Node(node)));
+    let after_recovery = |after_ms, event| Step { after_ms, trigger: Some(Trigger::Recovery), event };
+    let mut steps = vec![
+        after_recovery(3000, Event::Fault(isolate, Target::Node(stale), 45_000)),
+        Step { after_ms: 40_000, trigger: None, event: snapshot(stale) },
+    ];
+    let others = plan.cluster.nodes().into_iter().filter(|node| *node != stale);
+    steps.extend(others.map(|node| after_recovery(1000, snapshot(node))));
+    steps.push(after_recovery(1000, restore(plan, random)));
+    steps
 }

@@ -24,7 +24,9 @@ impl World {
         let was_whole = self.health.borrow().is_whole;
         let _disturbance = self.disturb(&self.plan.cluster.nodes());
         match *disaster {
-            Disaster::Restore { late, delay_ms } => self.restore(late, delay_ms).await,
+            Disaster::Restore { late, delay_ms, is_in_place } => {
+                self.restore(late, delay_ms, is_in_place).await
+            }
             Disaster::LoseDisks { of_brokers, of_controllers } => {
                 self.lose_disks(of_brokers, of_controllers, was_whole).await
             }
@@ -32,11 +34,13 @@ impl World {
     }
 
     /// Ends every node and client, and all that is on its way between them.
-    async fn halt(&'static self) -> Vec<Hold> {
+    async fn halt(&'static self, reboots: bool) -> Vec<Hold> {
         clients::stop(self);
         let nodes = self.plan.cluster.nodes();
         let holds = nodes.iter().map(|node| self.kill(*node)).collect();
-        nodes.iter().for_each(|node| self.boot(*node));
+        if reboots {
+            nodes.iter().for_each(|node| self.boot(*node));
+        }
         network::reset(address(CLIENTS), true);
         clock::sleep(1000).await;
         let mut health = self.health.borrow_mut();
@@ -45,7 +49,7 @@ impl World {
         holds
     }
 
-    async fn restore(&'static self, late: NodeId, delay_ms: u64) -> Option<()> {
+    async fn restore(&'static self, late: NodeId, delay_ms: u64, is_in_place: bool) -> Option<()> {
         let nodes = self.plan.cluster.nodes();
         let snapshots = nodes
             .iter()
@@ -57,7 +61,7 @@ impl World {
         if self.plan.cluster.is_tiered && self.health.borrow().last_deletion_ms >= first_ms {
             return None;
         }
-        let mut holds = self.halt().await;
+        let mut holds = self.halt(!is_in_place).await;
         for (node, (_, disks)) in nodes.iter().zip(snapshots) {
             for (mount, snapshot) in disks {
                 let disk = self.disk(*node, &mount);
@@ -132,7 +136,7 @@ impl World {
         {
             (of_brokers, of_controllers) = (true, true);
         }
-        let holds = self.halt().await;
+        let holds = self.halt(true).await;
         self.records.borrow_mut().tear_transactions(0);
         if !was_whole {
             self.allow_every_loss();

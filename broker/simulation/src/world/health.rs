@@ -113,8 +113,7 @@ impl World {
         };
         let cluster = &self.plan.cluster;
         // Without ELR, the last replica in the ISR leads again whatever it has lost, as in Kafka.
-        let has_elr = !cluster.features.iter().any(|feature| feature.starts_with("eligible"));
-        let tolerance = |min_in_sync: i64| if has_elr { min_in_sync } else { 1 };
+        let tolerance = |min_in_sync: i64| if cluster.has_elr() { min_in_sync } else { 1 };
         for topic in &self.plan.topics {
             let min_in_sync = topic.setting("min.insync.replicas").parse().unwrap_or(1);
             if is_exceeded(topic.partitions[0].len(), tolerance(min_in_sync))

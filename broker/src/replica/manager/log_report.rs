@@ -130,13 +130,7 @@ impl<'a> StoredLogs<'a> {
         if self.counts_lost_offsets(partition) {
             return log_end(log);
         }
-        let mut end = log.end_offset();
-        for damage in log.damage().iter().rev() {
-            if damage.offsets.end == end {
-                end = damage.offsets.start;
-            }
-        }
-        end_at(log, end)
+        end_at(log, before_damage(log, log.end_offset()))
     }
 
     /// The leader epochs of a log that is reported as open.
@@ -148,7 +142,7 @@ impl<'a> StoredLogs<'a> {
             return None;
         }
         let history = LogHistory::new(report.topic, report.partition, start, &epochs);
-        Some(history.with_committed(end_at(&log, log.high_watermark())))
+        Some(history.with_committed(committed_end(&log)))
     }
 
     /// The state to report for a leaderless partition whose log is missing; `None` while it may still be recovered.
@@ -182,6 +176,25 @@ impl<'a> StoredLogs<'a> {
 
 pub(super) fn log_end(log: &PartitionLog) -> LogEnd {
     end_at(log, log.end_offset())
+}
+
+/// The end of the last intact record below the high watermark. It can overrule other logs, so its epoch is never a guess.
+fn committed_end(log: &PartitionLog) -> LogEnd {
+    let offset = before_damage(log, log.high_watermark());
+    match log.epoch_at(offset.plus(-1)) {
+        Some(epoch) => LogEnd { epoch, offset },
+        None => LogEnd::EMPTY,
+    }
+}
+
+/// Moves `end` back over the damaged offsets right before it.
+fn before_damage(log: &PartitionLog, mut end: Offset) -> Offset {
+    for damage in log.damage().iter().rev() {
+        if damage.offsets.contains(&end.plus(-1)) {
+            end = damage.offsets.start;
+        }
+    }
+    end
 }
 
 fn end_at(log: &PartitionLog, offset: Offset) -> LogEnd {

@@ -1,0 +1,53 @@
+//! The ISRs that a controller found when it became active, and whose leaders it has not heard from since.
+//!
+//! After a crash or a restore of the whole cluster, their members leave one after another, and only the last
+//! `min.insync.replicas` stay eligible. But no leader commits a record in between, so by the metadata every member has
+//! all committed records. Unclean recovery needs them after a restore, when the eligible replica's snapshot can precede
+//! its return to the ISR.
+//!
+//! They exist only in the active controller's memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use wire::ids::{BrokerId, TopicId};
+
+use super::eligibility::Loss;
+use crate::image::PartitionImage;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct InheritedIsrs {
+    /// The brokers that were running by the metadata, and have sent no heartbeat and no ISR change since.
+    silent: BTreeSet<BrokerId>,
+    /// The ISR before each partition's first change.
+    members: BTreeMap<(TopicId, i32), Vec<BrokerId>>,
+}
+
+impl InheritedIsrs {
+    pub(super) fn new(brokers: impl Iterator<Item = BrokerId>) -> Self {
+        Self { silent: brokers.collect(), members: BTreeMap::new() }
+    }
+
+    pub(super) fn note_contact(&mut self, broker: BrokerId) {
+        self.silent.remove(&broker);
+    }
+
+    /// Must precede the election in every change of a partition.
+    pub(super) fn note_change(&mut self, id: (TopicId, i32), before: &PartitionImage, loss: Option<Loss>) {
+        if let Some(leader) = before.leader {
+            if self.silent.contains(&leader) {
+                self.members.entry(id).or_insert_with(|| before.isr.clone());
+            } else {
+                // It may have committed records without the members that have left.
+                self.members.remove(&id);
+            }
+        }
+        if let Some(members) = self.members.get_mut(&id) {
+            members
+                .retain(|member| loss != Some(Loss::Everything(*member)) && before.replicas.contains(member));
+        }
+    }
+
+    pub(super) fn members(&self, id: (TopicId, i32)) -> &[BrokerId] {
+        self.members.get(&id).map_or(&[], Vec::as_slice)
+    }
+}
