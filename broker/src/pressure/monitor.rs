@@ -55,7 +55,9 @@ impl Pressure {
             self.observe_relief(id, &status);
             let directory =
                 histories.entry(id).or_default().observe(config, &self.logs, id, status, topic_bytes);
-            if !directory.is_short() {
+            if directory.is_short() {
+                self.reliefs.lock().entry(id).or_default().observe_shortage();
+            } else {
                 self.reliefs.lock().entry(id).or_default().observe_room();
             }
             self.logs.set_watermark_bytes(id, directory.watermarks.low_free_bytes);

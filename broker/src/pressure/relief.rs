@@ -118,6 +118,13 @@ impl ReliefTracker {
             self.last = None;
         }
     }
+
+    /// Notes that the directory is short of space. If its relief has ended, no later catch-up is the reason.
+    pub(super) fn observe_shortage(&mut self) {
+        if self.last.is_none() {
+            self.postponed = None;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -188,6 +195,21 @@ mod tests {
                 are_relieved([first, (1, returned, false), (3, 20, false), (4, 10, false), (5, 9, false)]),
                 [true, true, true, true, false]
             );
+        }
+    }
+
+    #[test]
+    fn a_returning_leader_renews_the_relief_unless_the_directory_was_short_without_it() {
+        for was_short in [false, true] {
+            let (mut tracker, start) = (ReliefTracker::default(), Instant::now());
+            let (online, later) = (status(State::Online, 1, 900), start + SPACE_AGE_MAX);
+            tracker.observe(&online, || Followers::Leaderless, start);
+            tracker.observe(&online, || Followers::Leaderless, later);
+            tracker.observe_room();
+            if was_short {
+                tracker.observe_shortage();
+            }
+            assert_eq!(tracker.observe(&online, || Followers::InSync, later).is_relieved, !was_short);
         }
     }
 
