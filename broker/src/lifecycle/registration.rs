@@ -203,7 +203,7 @@ impl Registrar {
         tokio::select! {
             () = tokio::time::sleep(if state == State::Leaving { POLL_INTERVAL } else { pause }) => {}
             Ok(()) = self.directories.changed() => {}
-            // Until a new controller hears from this broker, it assumes that its partitions commit nothing.
+            // A new controller fences a dead broker early only after it has heard from a running one.
             () = self.controllers.until_replaced() => {}
             Ok(()) = self.ready.changed(), if fenced => {}
             Ok(()) = self.metadata.changed(), if fenced => {}

@@ -83,6 +83,7 @@ pub fn register(draft: &mut Draft<'_>, request: BrokerRegistrationRequest) -> Re
         draft.sessions.end(id);
         draft.sessions.record_heartbeat(id, Offset(-1), draft.now);
         draft.leave_partitions(id, (!is_clean).then_some(Loss::Unsynced(id)));
+        draft.sessions.inherited_isrs.note_new_process(id);
     } else {
         draft.elect_for_leaderless(id);
     }
@@ -245,7 +246,10 @@ impl Draft<'_> {
 
     /// Fences the brokers whose sessions had expired at `at`, and that have sent no heartbeat since.
     pub(super) fn fence_expired_at(&mut self, at: std::time::Duration) {
-        for broker in self.sessions.expired(at) {
+        let mut expired = self.sessions.expired(at);
+        // The last one stays eligible, so it should be one that is running again.
+        expired.sort_by_key(|broker| std::cmp::Reverse(self.sessions.dead_at(*broker)));
+        for broker in expired {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");
             self.end_session(broker);
         }
@@ -253,8 +257,16 @@ impl Draft<'_> {
 
     /// Ends the session of a broker whose process is known to have exited, unless it has registered again
     /// since.
+    ///
+    /// If no broker has outlived the last controller, their sessions are left to expire at once. Fencing them earlier
+    /// would choose the eligible replicas before it is known which brokers return.
     pub fn fence_dead(&mut self, id: BrokerId, epoch: BrokerEpoch) {
-        if self.check_epoch(id, epoch).is_ok() {
+        if self.check_epoch(id, epoch).is_err() {
+            return;
+        }
+        if self.sessions.inherited_isrs.is_silent_with_all(id) {
+            self.sessions.note_dead(id, self.now);
+        } else {
             tracing::info!(broker = %id, "a broker's process has ended");
             self.end_session(id);
         }

@@ -16,19 +16,31 @@ use crate::image::PartitionImage;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct InheritedIsrs {
-    /// The brokers that were running by the metadata, and have sent no heartbeat and no ISR change since.
+    /// The brokers whose processes were running by the metadata, and have sent no heartbeat and no ISR change since.
     silent: BTreeSet<BrokerId>,
+    /// Whether any of those processes has been heard from.
+    has_survivor: bool,
     /// The ISR before each partition's first change.
     members: BTreeMap<(TopicId, i32), Vec<BrokerId>>,
 }
 
 impl InheritedIsrs {
     pub(super) fn new(brokers: impl Iterator<Item = BrokerId>) -> Self {
-        Self { silent: brokers.collect(), members: BTreeMap::new() }
+        Self { silent: brokers.collect(), ..Self::default() }
     }
 
     pub(super) fn note_contact(&mut self, broker: BrokerId) {
+        self.has_survivor |= self.silent.remove(&broker);
+    }
+
+    /// Must follow the changes that remove the broker's former process from its partitions.
+    pub(super) fn note_new_process(&mut self, broker: BrokerId) {
         self.silent.remove(&broker);
+    }
+
+    /// Whether the broker is an inherited one, and none of those has been heard from.
+    pub(super) fn is_silent_with_all(&self, broker: BrokerId) -> bool {
+        !self.has_survivor && self.silent.contains(&broker)
     }
 
     /// Must precede the election in every change of a partition.

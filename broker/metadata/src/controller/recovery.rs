@@ -23,7 +23,6 @@ use super::draft::Draft;
 use super::eligibility::Loss;
 use super::log_history::LogHistory;
 use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
-use super::min_isr::min_isr;
 use super::partition::Election;
 use crate::image::PartitionImage;
 
@@ -108,19 +107,9 @@ impl Recovery<'_> {
         eligible.chain(others).filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
     }
 
-    /// The members of the inherited ISR that are no longer eligible. None are needed if too few replicas are left to
-    /// have committed a record without an eligible one.
     fn inherited(&self) -> impl Iterator<Item = BrokerId> + Clone {
-        let Self { draft, id, partition } = *self;
-        let mut members = draft.sessions.inherited_isrs.members(id);
-        let others =
-            partition.replicas.iter().copied().filter(|it| self.last_complete().all(|member| member != *it));
-        if !members.is_empty()
-            && others.clone().count() < min_isr(draft.image(), draft.topic_name(id.0), &partition.replicas)
-        {
-            members = &[];
-        }
-        others.filter(move |broker| members.contains(broker))
+        let members = self.draft.sessions.inherited_isrs.members(self.id).iter().copied();
+        members.filter(|member| self.partition.replicas.contains(member))
     }
 
     /// The members of the inherited ISR that may still be starting.
@@ -129,7 +118,7 @@ impl Recovery<'_> {
         if *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
             return Vec::new();
         }
-        self.inherited().filter(|it| self.draft.reports_logs(*it) && self.state(*it).is_none()).collect()
+        self.inherited().filter(|it| self.draft.reports_logs(*it) && self.end(*it).is_none()).collect()
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {

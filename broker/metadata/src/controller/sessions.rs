@@ -27,6 +27,8 @@ struct Session {
     histories: BTreeMap<(TopicId, i32), LogHistory>,
     /// Whether the session was extended since the last heartbeat.
     is_extended: bool,
+    /// When the broker was last found dead without being fenced for it.
+    dead_at: Option<Duration>,
 }
 
 impl Session {
@@ -76,6 +78,15 @@ impl Sessions {
     pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {
         let contact = self.contacts.entry(broker).or_insert_with(|| Session::new(now));
         (contact.at, contact.applied, contact.is_extended) = (now, applied, false);
+        contact.dead_at = None;
+    }
+
+    pub(super) fn note_dead(&mut self, broker: BrokerId, now: Duration) {
+        self.contacts.entry(broker).and_modify(|contact| contact.dead_at = Some(now));
+    }
+
+    pub(super) fn dead_at(&self, broker: BrokerId) -> Option<Duration> {
+        self.contacts.get(&broker)?.dead_at
     }
 
     /// Gives each session at least half a timeout from `now`, because the controller has not been listening. A session

@@ -375,6 +375,7 @@ fn soak_no_false_high_watermark_loses_a_committed_record() {
 #[ignore = "long"]
 fn soak_no_outage_loses_a_committed_record() {
     check(Elections { has_outages: true, min_isr: 1, ..Elections::SMALL });
+    check(Elections { has_outages: true, has_losses: true, ..Elections::SMALL });
 }
 
 #[test]

@@ -98,32 +98,54 @@ fn a_member_of_an_inherited_isr_does_not_count_if_it_lacks_a_committed_record() 
 }
 
 #[test]
-fn a_member_of_an_inherited_isr_does_not_overrule_several_eligible_replicas() {
-    let mut cluster = Cluster::new(&[1, 2, 3]);
-    cluster.fail_over();
-    cluster.expire();
-    start_with_log(&mut cluster, 1, &[0, 1]);
-    start_with_log(&mut cluster, 2, &[0, 0, 0]);
-    start_with_log(&mut cluster, 3, &[0, 0, 0]);
-    assert_eq!(cluster.leader(), Some(3));
+fn the_high_watermark_of_any_member_of_an_inherited_isr_overrules_a_stale_one() {
+    for (stale, witness) in [(1, 2), (1, 3), (3, 1), (3, 2)] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.fail_over();
+        cluster.expire();
+        for id in [3, 2, 1] {
+            cluster.start_unclean(id);
+            let log = if id == stale { &[0, 1][..] } else { &[0, 0, 0] };
+            cluster.report_committed(id, 0, log, if id == witness { 3 } else { 1 });
+        }
+        assert_ne!(cluster.leader().unwrap(), stale);
+    }
 }
 
 #[test]
 fn a_broker_that_is_known_to_be_dead_is_not_the_one_that_stays_eligible() {
     let mut cluster = failed_over_cluster();
+    cluster.stop(&[1, 2, 3]);
+    // The other two are starting by now.
+    cluster.now += Duration::from_secs(4);
     cluster.stop(&[3]);
     cluster.expire();
     assert_eq!(ids(&cluster.partition().eligible), [2]);
 }
 
 #[test]
-fn an_inherited_isr_counts_if_its_members_could_have_committed_without_the_eligible_ones() {
-    let mut cluster = Cluster::new(&[1, 2, 3, 4]);
+fn a_new_controller_fences_a_dead_broker_early_only_if_another_has_survived() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.fail_over();
+    cluster.start_unclean(4);
+    cluster.start_unclean(5);
+    cluster.stop(&[1]);
+    assert_eq!(ids(&cluster.partition().isr), [1, 2, 3]);
+    cluster.unfence(3);
+    cluster.stop(&[1]);
+    assert_eq!((cluster.leader(), ids(&cluster.partition().isr)), (Some(2), vec![2, 3]));
+}
+
+#[test]
+fn an_inherited_isr_is_awaited_beside_several_eligible_replicas_and_while_its_log_is_unreadable() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.fail_over();
     cluster.expire();
-    for (id, log) in [(4, [0, 0]), (3, [0, 0]), (2, [0, 1]), (1, [0, 1])] {
-        start_with_log(&mut cluster, id, &log);
-    }
+    start_with_log(&mut cluster, 3, &[0, 0]);
+    start_with_log(&mut cluster, 2, &[0]);
+    cluster.start_unclean(1);
+    cluster.report(1, LogState::Unreadable);
+    cluster.report_log(1, 0, &[0, 1]);
     assert_eq!(cluster.leader(), Some(1));
 }
 
@@ -131,6 +153,7 @@ fn an_inherited_isr_counts_if_its_members_could_have_committed_without_the_eligi
 fn an_inherited_isr_does_not_count_once_its_leader_is_heard_from() {
     for is_heartbeat in [false, true] {
         let mut cluster = failed_over_cluster();
+        cluster.unfence(4);
         cluster.stop(&[3]);
         if is_heartbeat {
             cluster.unfence(1);
@@ -161,6 +184,7 @@ fn an_eligible_replica_does_not_count_if_it_diverges_below_a_high_watermark() {
 fn an_inherited_isr_is_awaited_for_25_seconds_after_it_could_have_registered() {
     for (start_seconds, election_seconds) in [(1, 34), (9, 34), (600, 625)] {
         let mut cluster = failed_over_cluster();
+        cluster.unfence(4);
         cluster.stop(&[1, 2, 3]);
         cluster.now = Duration::from_secs(start_seconds);
         cluster.start_unclean(3);

@@ -63,6 +63,10 @@ fn restore(history: &[Moment], random: &mut StdRng, seed: u64) -> bool {
     let must_keep_records = trusted.any(|broker| log(broker.0).starts_with(committed));
 
     cluster.fail_over();
+    if random.random_bool(0.5) {
+        // With a broker that still runs, dead ones are fenced one by one.
+        cluster.unfence(4);
+    }
     let mut order = [1, 2, 3];
     order.shuffle(random);
     cluster.stop(&order[..random.random_range(0..=3)]);

@@ -250,7 +250,7 @@ fn add_rare_event(plan: &Plan, incidents: &mut [Vec<Step>], random: &mut Random)
                     Event::Operation(Operation::Snapshot(Target::Node(*node))),
                 );
             }
-            add(middle, restore(plan, random));
+            add(middle, restore(plan, 30_000, random));
         }
         3..=8 if cluster.is_tiered || random.percent(20) => {
             let (of_brokers, of_controllers) =
@@ -267,10 +267,10 @@ fn add_rare_event(plan: &Plan, incidents: &mut [Vec<Step>], random: &mut Random)
     }
 }
 
-fn restore(plan: &Plan, random: &mut Random) -> Event {
+fn restore(plan: &Plan, delay_ms: u64, random: &mut Random) -> Event {
     Event::Disaster(Disaster::Restore {
         late: random.pick(&plan.cluster.nodes()),
-        delay_ms: random.pick(&[0, 30_000]),
+        delay_ms: random.pick(&[0, delay_ms]),
         is_in_place: random.percent(50),
     })
 }
@@ -287,6 +287,7 @@ fn restore_of_stale_broker(plan: &Plan, random: &mut Random) -> Vec<Step> {
     ];
     let others = plan.cluster.nodes().into_iter().filter(|node| *node != stale);
     steps.extend(others.map(|node| after_recovery(1000, snapshot(node))));
-    steps.push(after_recovery(1000, restore(plan, random)));
+    // Recovery awaits the current snapshots for 25 s.
+    steps.push(after_recovery(1000, restore(plan, 15_000, random)));
     steps
 }
