@@ -23,6 +23,7 @@ use super::draft::Draft;
 use super::eligibility::Loss;
 use super::log_history::LogHistory;
 use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
+use super::min_isr::min_isr;
 use super::partition::Election;
 use crate::image::PartitionImage;
 
@@ -103,8 +104,17 @@ impl Recovery<'_> {
         let has_diverged =
             |broker| self.history(broker).is_some_and(|history| history.diverges_before(committed));
         let eligible = self.last_complete().filter(|broker| !has_diverged(*broker));
+        let best = eligible.clone().filter_map(|broker| self.end(broker)).fold(committed, LogEnd::max);
+
+        // The others do not count either if they are too few to have committed a record that conflicts with it.
+        let Self { draft, id, partition } = *self;
+        let agrees = |broker| eligible.clone().any(|it| it == broker) && self.contains(broker, best);
+        let rest = partition.replicas.iter().filter(|broker| !agrees(**broker));
+        if rest.count() < min_isr(draft.image(), draft.topic_name(id.0), &partition.replicas) {
+            return best;
+        }
         let others = inherited.filter(|broker| self.contains(*broker, committed));
-        eligible.chain(others).filter_map(|broker| self.end(broker)).max().unwrap_or(LogEnd::EMPTY)
+        others.filter_map(|broker| self.end(broker)).fold(best, LogEnd::max)
     }
 
     fn inherited(&self) -> impl Iterator<Item = BrokerId> + Clone {

@@ -98,6 +98,19 @@ fn a_member_of_an_inherited_isr_does_not_count_if_it_lacks_a_committed_record() 
 }
 
 #[test]
+fn a_member_of_an_inherited_isr_overrules_several_eligible_replicas_only_if_it_could_have_committed() {
+    for (replicas, leader) in [(&[1, 3, 4][..], 4), (&[1, 2, 3, 4], 1)] {
+        let mut cluster = Cluster::new(replicas);
+        cluster.fail_over();
+        cluster.expire();
+        for &id in replicas {
+            start_with_log(&mut cluster, id, if id < 3 { &[0, 1] } else { &[0, 0, 0] });
+        }
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+}
+
+#[test]
 fn the_high_watermark_of_any_member_of_an_inherited_isr_overrules_a_stale_one() {
     for (stale, witness) in [(1, 2), (1, 3), (3, 1), (3, 2)] {
         let mut cluster = Cluster::new(&[1, 2, 3]);
