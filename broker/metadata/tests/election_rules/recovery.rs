@@ -137,6 +137,23 @@ fn a_broker_that_is_known_to_be_dead_is_not_the_one_that_stays_eligible() {
 }
 
 #[test]
+fn a_broker_that_may_only_be_cut_off_stays_eligible_after_the_others_crashed() {
+    let mut cluster = failed_over_cluster();
+    cluster.stop(&[2, 3]);
+    cluster.expire();
+    start_with_log(&mut cluster, 2, &[0]);
+    start_with_log(&mut cluster, 3, &[0]);
+    cluster.now += Duration::from_secs(600);
+    for id in [2, 3] {
+        cluster.unfence(id);
+        cluster.report_log(id, 0, &[0]);
+    }
+    assert_eq!(cluster.leader(), None);
+    cluster.unfence(1);
+    assert_eq!(cluster.leader(), Some(1));
+}
+
+#[test]
 fn a_new_controller_fences_a_dead_broker_early_only_if_another_has_survived() {
     let mut cluster = Cluster::new(&[1, 2, 3]);
     cluster.fail_over();
