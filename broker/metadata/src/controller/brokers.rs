@@ -247,7 +247,7 @@ impl Draft<'_> {
     /// Fences the brokers whose sessions had expired at `at`, and that have sent no heartbeat since.
     pub(super) fn fence_expired_at(&mut self, at: std::time::Duration) {
         let mut expired = self.sessions.expired(at);
-        // The last one stays eligible, so it should be one that is running again.
+        // The last one stays eligible, so it should be one that is running again, or may not have crashed at all.
         expired.sort_by_key(|broker| std::cmp::Reverse(self.sessions.dead_at(*broker)));
         for broker in expired {
             tracing::info!(%broker, "fencing broker: heartbeat session expired");

@@ -1,9 +1,9 @@
 //! The ISRs that a controller found when it became active, and whose leaders it has not heard from since.
 //!
 //! After a crash or a restore of the whole cluster, their members leave one after another, and only the last
-//! `min.insync.replicas` stay eligible. But no leader commits a record in between, so by the metadata every member has
-//! all committed records. Unclean recovery needs them after a restore, when the eligible replica's snapshot can precede
-//! its return to the ISR.
+//! `min.insync.replicas` stay eligible. But no leader commits a record in between, unless it dies before its first
+//! heartbeat, so by the metadata every member has all committed records. Unclean recovery needs them after a restore,
+//! when the eligible replica's snapshot can precede its return to the ISR.
 //!
 //! They exist only in the active controller's memory.
 

@@ -64,6 +64,10 @@ impl LogHistory {
         end.offset <= self.start || writer.is_some_and(|EpochStart(epoch, _)| *epoch == end.epoch)
     }
 
+    pub(super) fn starts_before(&self, end: LogEnd) -> bool {
+        self.start < end.offset
+    }
+
     /// Whether a later leader than that of `end` wrote a record before it. An earlier one would prove no divergence,
     /// because the copy of a compacted log can lack whole epochs.
     pub(super) fn diverges_before(&self, end: LogEnd) -> bool {

@@ -57,7 +57,7 @@ impl Recovery<'_> {
         };
         if self.required().any(|broker| self.end(broker).is_none())
             || partition.replicas.iter().any(is_about_to_report)
-            || !self.starting_members().is_empty()
+            || !self.starting_replicas().is_empty()
         {
             return None;
         }
@@ -95,10 +95,7 @@ impl Recovery<'_> {
     /// The best end among the replicas that last had all committed records. Each of their logs is a prefix of the
     /// committed records or an extension of them, so the best one has every committed record that any of them has.
     fn baseline(&self) -> LogEnd {
-        let inherited = self.inherited();
-        let histories =
-            self.last_complete().chain(inherited.clone()).filter_map(|broker| self.history(broker));
-        let committed = histories.map(|history| history.committed).max().unwrap_or(LogEnd::EMPTY);
+        let committed = self.committed();
 
         // Where the histories prove nothing, the eligible replicas count and the others do not.
         let has_diverged =
@@ -113,8 +110,36 @@ impl Recovery<'_> {
         if rest.count() < min_isr(draft.image(), draft.topic_name(id.0), &partition.replicas) {
             return best;
         }
-        let others = inherited.filter(|broker| self.contains(*broker, committed));
+        let others = self.inherited().filter(|broker| self.contains(*broker, committed));
         others.filter_map(|broker| self.end(broker)).fold(best, LogEnd::max)
+    }
+
+    /// The best high watermark. That of a replica outside the members may precede an unclean election, so it counts only
+    /// where a member has its record. It can thus choose between the members' logs, but not overrule them all.
+    fn committed(&self) -> LogEnd {
+        let has_record = |member, point| {
+            self.contains(member, point) && self.history(member).is_some_and(|it| it.starts_before(point))
+        };
+        let mut best = LogEnd::EMPTY;
+        for &broker in &self.partition.replicas {
+            if let Some(history) = self.history(broker)
+                && self.members().any(|member| member == broker || has_record(member, history.committed))
+            {
+                best = best.max(history.committed);
+            }
+        }
+        best
+    }
+
+    fn members(&self) -> impl Iterator<Item = BrokerId> + Clone {
+        self.last_complete().chain(self.inherited())
+    }
+
+    /// Whether two members have different records at the same offset.
+    fn have_members_diverged(&self) -> bool {
+        let histories = self.members().filter_map(|member| self.history(member));
+        let mut ends = self.members().filter_map(|member| self.end(member));
+        ends.any(|end| histories.clone().any(|history| history.diverges_before(end)))
     }
 
     fn inherited(&self) -> impl Iterator<Item = BrokerId> + Clone {
@@ -122,13 +147,19 @@ impl Recovery<'_> {
         members.filter(|member| self.partition.replicas.contains(member))
     }
 
-    /// The members of the inherited ISR that may still be starting.
-    fn starting_members(&self) -> Vec<BrokerId> {
+    /// The replicas that may still be starting, and are worth a wait: the members of the inherited ISR, and all others if
+    /// the members' logs have diverged, because any high watermark can tell which one is stale.
+    fn starting_replicas(&self) -> Vec<BrokerId> {
         let Draft { sessions, now, .. } = self.draft;
         if *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
             return Vec::new();
         }
-        self.inherited().filter(|it| self.draft.reports_logs(*it) && self.end(*it).is_none()).collect()
+        let mut awaited: Vec<BrokerId> = self.inherited().collect();
+        if !awaited.is_empty() && self.have_members_diverged() {
+            awaited.clone_from(&self.partition.replicas);
+        }
+        awaited.retain(|broker| self.draft.reports_logs(*broker) && self.end(*broker).is_none());
+        awaited
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {
@@ -234,7 +265,7 @@ impl Draft<'_> {
             return;
         }
         let brokers = recovery.blockers();
-        let starting = recovery.starting_members();
+        let starting = recovery.starting_replicas();
         if !brokers.is_empty() {
             tracing::warn!(
                 partition = %format_args!("{}-{index}", self.topic_name(topic)),
@@ -247,7 +278,7 @@ impl Draft<'_> {
                 partition = %format_args!("{}-{index}", self.topic_name(topic)),
                 brokers = ?starting,
                 wait_max = ?INHERITED_WAIT,
-                "the election waits for these brokers, which were in the ISR"
+                "the election waits for these brokers, whose logs can show that another is stale"
             );
         }
     }

@@ -126,6 +126,41 @@ fn the_high_watermark_of_any_member_of_an_inherited_isr_overrules_a_stale_one() 
 }
 
 #[test]
+fn the_high_watermark_of_another_replica_chooses_between_diverged_members_and_overrules_none() {
+    for (second, start, leader) in [(&[1][..], 0, 2), (&[0], 0, 1), (&[0, 0], 1, 1)] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+        cluster.set_isr(&[1, 2]).unwrap();
+        cluster.fail_over();
+        cluster.expire();
+        start_with_log(&mut cluster, 1, &[2]);
+        cluster.start_unclean(2);
+        cluster.report_log(2, start, second);
+        assert_eq!(cluster.leader(), None);
+        cluster.start_unclean(3);
+        cluster.report_committed(3, 0, &[1], 1);
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+}
+
+#[test]
+fn only_diverged_members_of_an_inherited_isr_wait_for_another_replica() {
+    for (second, seconds) in [(&[0][..], 0), (&[0, 0], 25)] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+        cluster.set_isr(&[1, 2]).unwrap();
+        cluster.fail_over();
+        cluster.expire();
+        start_with_log(&mut cluster, 1, &[0, 1]);
+        start_with_log(&mut cluster, 2, second);
+        cluster.now += Duration::from_secs(seconds);
+        cluster.unfence(1);
+        cluster.report_log(1, 0, &[0, 1]);
+        assert_eq!(cluster.leader(), Some(1));
+    }
+}
+
+#[test]
 fn a_broker_that_is_known_to_be_dead_is_not_the_one_that_stays_eligible() {
     let mut cluster = failed_over_cluster();
     cluster.stop(&[1, 2, 3]);
