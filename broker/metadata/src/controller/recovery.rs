@@ -10,7 +10,7 @@
 //! Epochs only rise along a log, so no prefix ranks above that one.
 //!
 //! A restored snapshot breaks that assumption, because it can end in records that its replica has truncated since. So
-//! a log does not count if it diverges below another one's high watermark, and the rest of an
+//! a log does not count if it diverges below any replica's high watermark, and the rest of an
 //! [inherited ISR](super::inherited_isr) counts too. After a mere crash even a false high watermark is harmless: a log
 //! that diverges from another member's does so after the committed records, so both contain them.
 
@@ -63,14 +63,17 @@ impl Recovery<'_> {
         }
         let baseline = self.baseline();
         let best = partition.replicas.iter().map(|broker| self.rank(*broker, baseline)).max();
-        self.best_available().filter(|broker| Some(self.rank(*broker, baseline)) == best)
+        self.best_available_by(baseline).filter(|broker| Some(self.rank(*broker, baseline)) == best)
     }
 
     /// The replica with the best log among those that can lead now. The last leader wins a tie.
     pub(super) fn best_available(&self) -> Option<BrokerId> {
+        self.best_available_by(self.baseline())
+    }
+
+    fn best_available_by(&self, baseline: LogEnd) -> Option<BrokerId> {
         let replicas = self.partition.last_eligible.iter().chain(&self.partition.replicas).copied();
         let available = replicas.filter(|broker| self.draft.can_lead(self.partition, *broker));
-        let baseline = self.baseline();
         // Rank a replica that has not reported its log above one known to be empty.
         available.min_by_key(|broker| {
             (self.end(*broker) == Some(LogEnd::EMPTY), Reverse(self.rank(*broker, baseline)))
@@ -131,6 +134,7 @@ impl Recovery<'_> {
         best
     }
 
+    /// The members of the ISR, the ELR, the last known ELR and the inherited ISR.
     fn members(&self) -> impl Iterator<Item = BrokerId> + Clone {
         self.last_complete().chain(self.inherited())
     }

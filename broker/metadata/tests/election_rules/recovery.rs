@@ -66,6 +66,15 @@ fn expired_cluster() -> Cluster {
     cluster
 }
 
+fn expired_cluster_with_two_in_sync() -> Cluster {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
+    cluster.set_isr(&[1, 2]).unwrap();
+    cluster.fail_over();
+    cluster.expire();
+    cluster
+}
+
 fn start_with_log(cluster: &mut Cluster, id: i32, log: &[i32]) {
     cluster.start_unclean(id);
     cluster.report_log(id, 0, log);
@@ -128,11 +137,7 @@ fn the_high_watermark_of_any_member_of_an_inherited_isr_overrules_a_stale_one() 
 #[test]
 fn the_high_watermark_of_another_replica_chooses_between_diverged_members_and_overrules_none() {
     for (second, start, leader) in [(&[1][..], 0, 2), (&[0], 0, 1), (&[0, 0], 1, 1)] {
-        let mut cluster = Cluster::new(&[1, 2, 3]);
-        cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
-        cluster.set_isr(&[1, 2]).unwrap();
-        cluster.fail_over();
-        cluster.expire();
+        let mut cluster = expired_cluster_with_two_in_sync();
         start_with_log(&mut cluster, 1, &[2]);
         cluster.start_unclean(2);
         cluster.report_log(2, start, second);
@@ -145,18 +150,14 @@ fn the_high_watermark_of_another_replica_chooses_between_diverged_members_and_ov
 
 #[test]
 fn only_diverged_members_of_an_inherited_isr_wait_for_another_replica() {
-    for (second, seconds) in [(&[0][..], 0), (&[0, 0], 25)] {
-        let mut cluster = Cluster::new(&[1, 2, 3]);
-        cluster.configure(TOPIC, MIN_ISR, Some("1")).unwrap();
-        cluster.set_isr(&[1, 2]).unwrap();
-        cluster.fail_over();
-        cluster.expire();
+    for (second, seconds, leader) in [(&[0][..], 0, Some(1)), (&[0, 0], 24, None), (&[0, 0], 25, Some(1))] {
+        let mut cluster = expired_cluster_with_two_in_sync();
         start_with_log(&mut cluster, 1, &[0, 1]);
         start_with_log(&mut cluster, 2, second);
         cluster.now += Duration::from_secs(seconds);
         cluster.unfence(1);
         cluster.report_log(1, 0, &[0, 1]);
-        assert_eq!(cluster.leader(), Some(1));
+        assert_eq!(cluster.leader(), leader);
     }
 }
 
