@@ -120,6 +120,21 @@ fn a_static_member_returns_without_a_rebalance() {
 }
 
 #[test]
+fn a_member_gets_its_assignment_once_from_a_coordinator_that_lost_its_revocation() {
+    let mut harness = Harness::new(&[("t", 2)]);
+    send(&mut harness, join("a"));
+    let snapshot = harness.log.clone();
+    send(&mut harness, join("b"));
+    let revoked = send(&mut harness, beat("a", 2));
+    assert_eq!((revoked.member_epoch, partitions(&revoked).len()), (2, 1));
+
+    harness.log = snapshot;
+    harness.reload();
+    assert_eq!(partitions(&send(&mut harness, beat("a", 2))), [0, 1]);
+    assert_eq!(send(&mut harness, beat("a", 2)).assignment, None);
+}
+
+#[test]
 fn each_revocation_has_the_whole_rebalance_timeout() {
     let mut harness = Harness::new(&[("t", 4)]);
     send(&mut harness, join("a"));

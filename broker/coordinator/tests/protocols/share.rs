@@ -22,15 +22,20 @@ fn key() -> SharePartitionKey {
     SharePartitionKey { group_id: GROUP.into(), topic_id: FIRST, partition: 0 }
 }
 
+fn beat(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
+    ShareGroupHeartbeatRequest::default()
+        .with_group_id(StrBytes::from(GROUP).into())
+        .with_member_id(member.to_owned().into())
+        .with_member_epoch(epoch)
+}
+
 impl Harness {
     pub(super) fn send_share(&mut self, member: &str, epoch: i32, topics: &[&str]) -> Receiver<Response> {
-        let request = ShareGroupHeartbeatRequest::default()
-            .with_group_id(StrBytes::from(GROUP).into())
-            .with_member_id(member.to_owned().into())
-            .with_member_epoch(epoch)
-            .with_subscribed_topic_names(Some(
-                topics.iter().map(|it| StrBytes::from((*it).to_owned()).into()).collect(),
-            ));
+        let topics = topics.iter().map(|it| StrBytes::from((*it).to_owned()).into()).collect();
+        self.start_share(beat(member, epoch).with_subscribed_topic_names(Some(topics)))
+    }
+
+    fn start_share(&mut self, request: ShareGroupHeartbeatRequest) -> Receiver<Response> {
         let (reply, response) = Reply::channel();
         self.groups.share_heartbeat(ShareHeartbeat { request, client: Client::default(), reply }, self.now);
         response
@@ -63,6 +68,19 @@ fn assigned(response: &Response) -> Vec<u128> {
         .flat_map(|it| &it.topic_partitions)
         .map(|topic| topic.topic_id.as_u128())
         .collect()
+}
+
+#[test]
+fn a_member_gets_its_assignment_once_from_a_new_coordinator() {
+    let mut harness = Harness::new(&[("t", 1)]);
+    let joined = harness.share("a", 0, &["t"]);
+    assert_eq!(assigned(&joined), [1]);
+    harness.reload();
+    for assignment in [joined.assignment, None] {
+        let response = harness.start_share(beat("a", joined.member_epoch));
+        let response = harness.finish(response);
+        assert_eq!((response.member_epoch, response.assignment), (joined.member_epoch, assignment));
+    }
 }
 
 #[test]

@@ -105,8 +105,13 @@ fn tasks_are_assigned_once_all_topics_exist() {
     assert!(has(&ready, &[]));
     assert_eq!((active(&ready), state(&harness).as_str()), (6, "Stable"));
     harness.reload();
-    let again = send(&mut harness, beat("a", ready.member_epoch));
-    assert_eq!((again.error_code, again.member_epoch, again.active_tasks), (0, ready.member_epoch, None));
+    for tasks in [ready.active_tasks, None] {
+        let again = send(&mut harness, beat("a", ready.member_epoch));
+        assert_eq!(
+            (again.error_code, again.member_epoch, again.active_tasks),
+            (0, ready.member_epoch, tasks)
+        );
+    }
 }
 
 #[test]

@@ -209,7 +209,7 @@ impl ConsumerGroup {
     }
 
     /// Builds a successful heartbeat response. It includes the assignment only if that has changed since `before`,
-    /// or if the client sent a full request (`is_complete`).
+    /// if the client sent a full request (`is_complete`), or if this is the member's first from this coordinator.
     fn accept(
         &self,
         member_id: &StrBytes,
@@ -218,7 +218,8 @@ impl ConsumerGroup {
         context: &Context<'_>,
     ) -> Result<Accepted, HeartbeatError> {
         let member = self.state.members.get(member_id).ok_or(HeartbeatError::UNKNOWN_MEMBER)?;
-        let has_changed = before.is_none_or(|before| before.assigned != member.assigned);
+        let has_changed = before.is_none_or(|before| before.assigned != member.assigned)
+            || context.runtime.sessions.needs_assignment(member_id);
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member_id.clone()))
             .with_member_epoch(member.epoch)

@@ -59,6 +59,8 @@ struct Session {
     join_by: Option<Millis>,
     /// The number of responses pending for the member. Its session cannot expire while there are any.
     suspensions: usize,
+    /// Whether this coordinator has sent the member a response.
+    is_answered: bool,
 }
 
 impl Session {
@@ -90,6 +92,12 @@ impl Sessions {
         self.by_member.contains_key(member_id)
     }
 
+    /// Whether the member's assignment may be another than the stored one. It may come from an earlier coordinator,
+    /// whose last records were lost or restored, and an assignment can change within one member epoch.
+    pub(crate) fn needs_assignment(&self, member_id: &StrBytes) -> bool {
+        self.by_member.get(member_id).is_none_or(|session| !session.is_answered)
+    }
+
     pub(crate) fn renew(&mut self, renewal: &Renewal, now: Millis) {
         self.update(&renewal.member_id, |session| session.renew(renewal, now));
     }
@@ -102,6 +110,7 @@ impl Sessions {
         self.update(&renewal.member_id, |session| {
             debug_assert!(session.suspensions > 0, "a suspended session is not removed");
             session.suspensions = session.suspensions.saturating_sub(1);
+            session.is_answered = true;
             session.renew(renewal, now);
         });
     }

@@ -448,7 +448,7 @@ impl ShareGroup {
         known.flat_map(|topic| (0..topic.partitions).map(move |partition| (topic.id, partition))).collect()
     }
 
-    /// Responds to a heartbeat. The response includes the assignment only if that differs from `previous`.
+    /// Responds to a heartbeat. The response includes the assignment if that differs from `previous`.
     fn accept(&self, heartbeat: Heartbeat, previous: Option<&Partitions>, context: &mut Context<'_>) {
         let Heartbeat { request, reply, .. } = heartbeat;
         let mut response = ShareGroupHeartbeatResponse::default()
@@ -457,7 +457,9 @@ impl ShareGroup {
         if let Some(member) = self.state.members.get(&request.member_id) {
             // Also send the assignment if the request has a subscription: the member is joining or has missed a
             // response.
-            let has_changed = previous != Some(&member.assigned) || request.subscribed_topic_names.is_some();
+            let has_changed = previous != Some(&member.assigned)
+                || request.subscribed_topic_names.is_some()
+                || context.runtime.sessions.needs_assignment(&request.member_id);
             response.member_epoch = member.epoch;
             response.heartbeat_interval_ms = context.config.share_heartbeat_interval_ms;
             response.assignment = has_changed.then(|| assignment(&member.assigned));

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use wire::messages::streams::{Assignment, KeyValue, StreamsGroupHeartbeatRequest};
+use wire::messages::streams::{KeyValue, StreamsGroupHeartbeatRequest};
 
 use super::assignor::{self, MemberSpec};
 use super::configure::ConfiguredTopology;
 use super::member::needs_assignment;
+use super::response::add_assignment;
 use super::state::{AssignmentInputs, JOIN_EPOCH, LEAVE_EPOCH, Member, STATIC_LEAVE_EPOCH, StreamsState};
 use super::status::{Outcome, StreamsError};
 use super::tasks::{self, TaskId, Tasks};
@@ -86,11 +87,7 @@ impl StreamsState {
         // heartbeat, which includes the rebalance timeout.
         let is_behind = request.member_epoch != former.current.epoch || request.rebalance_timeout_ms != -1;
         if request.member_epoch == JOIN_EPOCH || has_changed || is_behind {
-            let Assignment { active_tasks, standby_tasks, warmup_tasks } =
-                tasks::assignment(&member.current.assigned);
-            result.response.active_tasks = Some(active_tasks);
-            result.response.standby_tasks = Some(standby_tasks);
-            result.response.warmup_tasks = Some(warmup_tasks);
+            add_assignment(&mut result.response, member);
         }
         result
     }

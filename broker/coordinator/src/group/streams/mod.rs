@@ -146,6 +146,12 @@ impl StreamsGroup {
             }
         };
 
+        if request.member_epoch > 0
+            && context.runtime.sessions.needs_assignment(&request.member_id)
+            && let Some(member) = self.state.members.get(&request.member_id)
+        {
+            response::add_assignment(&mut result.response, member);
+        }
         if heartbeat.version >= DESCRIPTION_VERSION && settings.stores_topology_descriptions {
             self.request_description(&mut result.response, context.now);
         }

@@ -1,7 +1,8 @@
-//! Builds the common parts of a streams heartbeat response, such as its statuses and endpoints. The task assignment
-//! is added separately.
+//! Builds a streams heartbeat response: its statuses, its endpoints and its task assignment.
 
-use wire::messages::streams::{EndpointToPartitions, Status, StreamsGroupHeartbeatResponse, TopicPartitions};
+use wire::messages::streams::{
+    Assignment, EndpointToPartitions, Status, StreamsGroupHeartbeatResponse, TopicPartitions,
+};
 
 use super::configure::ConfiguredTopology;
 use super::state::{Member, StreamsState};
@@ -88,6 +89,14 @@ impl StreamsState {
         };
         self.members.with_endpoint().filter_map(endpoint).collect()
     }
+}
+
+pub(super) fn add_assignment(response: &mut StreamsGroupHeartbeatResponse, member: &Member) {
+    let Assignment { active_tasks, standby_tasks, warmup_tasks } =
+        tasks::assignment(&member.current.assigned);
+    response.active_tasks = Some(active_tasks);
+    response.standby_tasks = Some(standby_tasks);
+    response.warmup_tasks = Some(warmup_tasks);
 }
 
 /// Returns the input partitions of the assigned tasks that have one of `roles`. Partitions that do not exist are
