@@ -108,10 +108,54 @@ async fn the_controller_moves_past_epochs_that_are_ahead_of_its_clock() {
     restore_with_a_late_broker(true).await;
 }
 
+async fn start_without_periodic_checkpoints() -> Cluster {
+    Cluster::start_with(3, |_| vec![("log.flush.offset.checkpoint.interval.ms", "3600000".to_owned())]).await
+}
+
+async fn until_checkpointed(cluster: &Cluster, high_watermark: i64) {
+    let entry = format!("t 0 {high_watermark}\n");
+    for id in [2, 3] {
+        let path = disk(cluster, id).path().join("replication-offset-checkpoint");
+        until("the commit is checkpointed", async || fs::read_to_string(&path).unwrap().contains(&entry))
+            .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_high_watermark_from_before_an_unclean_election_replaces_no_later_record() {
+    let mut cluster = start_without_periodic_checkpoints().await;
+    cluster.create_topic_on("t", &[2, 3]).await;
+    cluster.configure((2, "t"), "unclean.leader.election.enable", "true").await;
+    cluster.produce_until_accepted("t", "early", 100).await;
+    stop(&mut cluster, &[3]).await;
+    for key in ["abandoned", "also abandoned"] {
+        cluster.produce_until_accepted("t", key, 100).await;
+    }
+    stop(&mut cluster, &[2]).await;
+    let stale = Snapshot::take(&cluster, 2);
+
+    start(&mut cluster, &[3]).await;
+    cluster.until_partition("the other replica leads", "t", |partition| partition.leader_id == 3).await;
+    start(&mut cluster, &[2]).await;
+    cluster.until_partition("both are in sync", "t", |partition| partition.isr_nodes.len() == 2).await;
+    cluster.configure((2, "t"), "unclean.leader.election.enable", "false").await;
+    cluster.configure((2, "t"), "min.insync.replicas", "2").await;
+    cluster.produce_until_accepted("t", "later", 100).await;
+    until_checkpointed(&cluster, 2).await;
+    let current = Snapshot::take(&cluster, 3);
+    stop(&mut cluster, &[2, 3]).await;
+
+    stale.restore(&cluster);
+    current.restore(&cluster);
+    start(&mut cluster, &[2, 3]).await;
+    cluster.produce_until_accepted("t", "last", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["early", "later", "last"]);
+    cluster.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_uncommitted_record_of_a_later_epoch_replaces_no_committed_one() {
-    let settings = |_| vec![("log.flush.offset.checkpoint.interval.ms", "3600000".to_owned())];
-    let mut cluster = Cluster::start_with(3, settings).await;
+    let mut cluster = start_without_periodic_checkpoints().await;
     cluster.create_topic_on("t", &[2, 3]).await;
     cluster.configure((2, "t"), "min.insync.replicas", "2").await;
     cluster.produce_until_accepted("t", "early", 100).await;
@@ -124,11 +168,7 @@ async fn an_uncommitted_record_of_a_later_epoch_replaces_no_committed_one() {
     let stale = Snapshot::take(&cluster, 3);
 
     start(&mut cluster, &[2, 3]).await;
-    for id in [2, 3] {
-        let path = disk(&cluster, id).path().join("replication-offset-checkpoint");
-        until("the commit is checkpointed", async || fs::read_to_string(&path).unwrap().contains("t 0 2\n"))
-            .await;
-    }
+    until_checkpointed(&cluster, 2).await;
     let current = Snapshot::take(&cluster, 2);
     stop(&mut cluster, &[2, 3]).await;
 

@@ -179,6 +179,17 @@ impl Partition {
         }
     }
 
+    /// Moves the high watermark, and has it checkpointed at once until it covers a record of the leader's `epoch`.
+    /// Nothing else on the disk shows that this log outranks another replica's stale snapshot, which can end in an
+    /// uncommitted record of a later epoch, or have a high watermark from before an unclean election.
+    fn commit_replicated(&self, high_watermark: Offset, epoch: LeaderEpoch) {
+        let last_committed = self.log.high_watermark().plus(-1);
+        self.log.set_high_watermark(high_watermark);
+        if self.log.epoch_at(last_committed) != Some(epoch) {
+            self.log.request_checkpoint();
+        }
+    }
+
     /// Applies an event to the role, and carries out its effects. Returns whether the role changed.
     pub(crate) fn step(self: &Arc<Self>, event: Event) -> bool {
         let is_append = matches!(event, Event::Appended { .. });
@@ -186,11 +197,11 @@ impl Partition {
         let mut role = self.role();
         let outcome = role.transition(event);
         if let Some(high_watermark) = outcome.high_watermark {
-            self.log.set_high_watermark(high_watermark);
-            // Nothing else on the disk shows that these records outrank an uncommitted one of a later epoch, which
-            // another replica's snapshot may end in.
-            if role.leadership().is_some_and(Leadership::replicates_only_earlier_epochs) {
-                self.log.request_checkpoint();
+            match role.leadership() {
+                Some(leader) if leader.has_followers() => {
+                    self.commit_replicated(high_watermark, leader.epoch())
+                }
+                _ => self.log.set_high_watermark(high_watermark),
             }
         }
         drop(role);
@@ -283,11 +294,7 @@ impl Partition {
         // advancing these offsets lets old segments be deleted.
         let end = self.log.end_offset();
         if committed.min(end) > self.log.high_watermark() {
-            self.log.set_high_watermark(committed.min(end));
-            // For the same reason as the leader in `step`.
-            if committed <= end && self.log.latest_epoch() < Some(from.epoch) {
-                self.log.request_checkpoint();
-            }
+            self.commit_replicated(committed.min(end), from.epoch);
         }
         if leader_start > self.log.start_offset() {
             self.log.set_start_offset(leader_start.min(end)).await?;

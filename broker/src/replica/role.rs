@@ -331,9 +331,8 @@ impl Leadership {
         self.high_watermark >= self.epoch_start
     }
 
-    /// Whether it has followers, and has written no record in its epoch.
-    pub(crate) fn replicates_only_earlier_epochs(&self) -> bool {
-        !self.followers.is_empty() && self.end == self.epoch_start
+    pub(crate) fn has_followers(&self) -> bool {
+        !self.followers.is_empty()
     }
 
     /// Whether every in-sync follower's log start offset has reached `start`.
