@@ -216,6 +216,13 @@ fn endpoints_are_sent_when_they_change() {
     assert_eq!(partitions, [("in", &[0, 1][..]), ("small", &[0])]);
     let informed = Request { endpoint_information_epoch: joined.endpoint_information_epoch, ..beat("a", 2) };
     assert_eq!(send(&mut harness, informed).partitions_by_user_endpoint, None);
+
+    // A new coordinator counts from 0 again, so the member's epoch can stand for other endpoints.
+    harness.reload();
+    for expected in [Some(endpoints), None] {
+        let informed = Request { endpoint_information_epoch: 0, ..beat("a", 2) };
+        assert_eq!(send(&mut harness, informed).partitions_by_user_endpoint, expected);
+    }
 }
 
 #[test]

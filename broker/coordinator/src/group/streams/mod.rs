@@ -151,6 +151,7 @@ impl StreamsGroup {
             && let Some(member) = self.state.members.get(&request.member_id)
         {
             response::add_assignment(&mut result.response, member);
+            self.state.add_endpoints(&mut result.response);
         }
         if heartbeat.version >= DESCRIPTION_VERSION && settings.stores_topology_descriptions {
             self.request_description(&mut result.response, context.now);

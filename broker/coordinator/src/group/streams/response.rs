@@ -24,8 +24,7 @@ impl StreamsState {
         let configured = self.configured.as_ref().map(|(_, configured)| &**configured);
         let mut status = self.status(member, configured);
         status.extend(missing_tags(member, settings).filter(|_| heartbeat.version >= CLIENT_TAGS_VERSION));
-        let has_endpoints = heartbeat.request.endpoint_information_epoch == self.endpoints_epoch;
-        let response = StreamsGroupHeartbeatResponse {
+        let mut response = StreamsGroupHeartbeatResponse {
             member_id: heartbeat.request.member_id.clone(),
             member_epoch: member.current.epoch,
             heartbeat_interval_ms: settings.heartbeat_interval_ms,
@@ -33,11 +32,11 @@ impl StreamsState {
             acceptable_recovery_lag: settings.acceptable_recovery_lag,
             status: Some(status),
             endpoint_information_epoch: self.endpoints_epoch,
-            partitions_by_user_endpoint: configured
-                .filter(|_| !has_endpoints)
-                .map(|configured| self.endpoints(configured)),
             ..StreamsGroupHeartbeatResponse::default()
         };
+        if heartbeat.request.endpoint_information_epoch != self.endpoints_epoch {
+            self.add_endpoints(&mut response);
+        }
         HeartbeatResult {
             response,
             missing_topics: configured.map(|configured| configured.missing.clone()).unwrap_or_default(),
@@ -74,8 +73,9 @@ impl StreamsState {
         status
     }
 
-    /// The partitions at each member's endpoint, for interactive queries.
-    fn endpoints(&self, configured: &ConfiguredTopology) -> Vec<EndpointToPartitions> {
+    /// Adds the partitions at each member's endpoint, for interactive queries.
+    pub(super) fn add_endpoints(&self, response: &mut StreamsGroupHeartbeatResponse) {
+        let Some((_, configured)) = &self.configured else { return };
         let endpoint = |member: &Member| {
             Some(EndpointToPartitions {
                 user_endpoint: member.metadata.user_endpoint.clone()?,
@@ -87,7 +87,8 @@ impl StreamsState {
                 ),
             })
         };
-        self.members.with_endpoint().filter_map(endpoint).collect()
+        response.partitions_by_user_endpoint =
+            Some(self.members.with_endpoint().filter_map(endpoint).collect());
     }
 }
 
