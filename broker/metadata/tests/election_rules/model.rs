@@ -62,6 +62,8 @@ pub(super) enum Action {
     Start,
     Report,
     Become(Disk),
+    /// An operator forces an election, and gives up the committed records that its winner lacks.
+    ElectUnclean,
 }
 
 #[derive(Clone)]
@@ -113,6 +115,10 @@ impl State {
     fn register(&mut self, id: i32, is_clean: bool) {
         self.cluster.register(id, is_clean, &[directory(id), directory(id).reserve()]).unwrap();
     }
+}
+
+pub(super) fn common_length(one: &[i32], other: &[i32]) -> usize {
+    one.iter().zip(other).take_while(|(own, other)| own == other).count()
 }
 
 impl PartialEq for State {
@@ -171,8 +177,7 @@ impl Elections {
                 state.appends += 1;
             }
             Action::Fetch => {
-                let common =
-                    replica.log.iter().zip(&leader_log).take_while(|(own, other)| own == other).count();
+                let common = common_length(&replica.log, &leader_log);
                 replica.log = leader_log[..common + usize::from(common == replica.log.len())].to_vec();
             }
             Action::LeaveIsr => state.set_isr(|isr| isr.retain(|member| *member != id))?,
@@ -224,6 +229,10 @@ impl Elections {
                     Disk::Damaged => DirectoryId::LOST,
                 };
                 state.cluster.assign(id, assigned);
+            }
+            Action::ElectUnclean => {
+                state.cluster.elect(1).ok()?;
+                state.committed.truncate(common_length(&state.committed, state.leader_log()?));
             }
         }
         Some(())

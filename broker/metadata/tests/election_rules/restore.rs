@@ -6,55 +6,106 @@ use rand::{RngExt as _, SeedableRng as _};
 use stateright::Model as _;
 
 use super::cluster::ids;
-use super::model::{Action, Elections, State};
+use super::model::{Action, Elections, State, common_length};
 
 const STEPS: usize = 40;
 const RESTORES: usize = 12;
 
+#[derive(Clone)]
 struct Moment {
     state: State,
     /// The high watermark on each replica's disk.
     checkpoints: [usize; 3],
+    /// The committed records up to the last one that the leader which wrote it has committed.
+    acknowledged: Vec<i32>,
 }
 
-fn draw_history(model: Elections, first: &State, random: &mut StdRng) -> Vec<Moment> {
-    let mut state = first.clone();
-    let mut checkpoints = [0; 3];
-    let mut history = Vec::new();
-    while history.len() < STEPS {
-        let mut actions = Vec::new();
-        model.actions(&state, &mut actions);
-        let epoch = state.cluster.partition().leader_epoch.0;
-        // Leaders diverge in the first steps, and replicas mostly catch up afterwards.
-        let is_early = history.len() < STEPS / 4;
-        let weight = |(id, action): &(i32, Action)| match action {
-            Action::Append if state.log(*id).last() == Some(&epoch) => 1,
-            Action::Stop if is_early && state.log(*id).last() == Some(&epoch) => 20,
-            Action::Stop | Action::Crash(_) | Action::LeaveIsr => 1,
-            Action::Fetch if is_early => 1,
-            _ => 20,
-        };
-        let action = *actions.choose_weighted(random, weight).unwrap();
-        let Some(next) = model.next_state(&state, action) else { continue };
-        state = next;
-
+impl Moment {
+    fn after(&self, state: State, random: &mut StdRng) -> Self {
         let partition = state.cluster.partition();
-        for id in ids(&partition.isr) {
-            let has_only_earlier_epochs = state.log(id).last() < Some(&partition.leader_epoch.0);
-            if has_only_earlier_epochs || random.random_bool(0.05) {
-                checkpoints[id as usize - 1] = state.committed.len();
+        let epoch = partition.leader_epoch.0;
+        let mut checkpoints = self.checkpoints;
+        for (id, checkpoint) in (1..).zip(&mut checkpoints) {
+            *checkpoint = common_length(&self.state.log(id)[..*checkpoint], state.log(id));
+            let is_requested = state.log(id)[..*checkpoint].last() != Some(&epoch);
+            if ids(&partition.isr).contains(&id) && (is_requested || random.random_bool(0.05)) {
+                *checkpoint = common_length(&state.committed, state.log(id));
             }
         }
-        history.push(Moment { state: state.clone(), checkpoints });
+        let mut acknowledged = state.committed.clone();
+        if acknowledged.last() != Some(&epoch) {
+            acknowledged.truncate(common_length(&self.acknowledged, &state.committed));
+        }
+        Self { state, checkpoints, acknowledged }
+    }
+}
+
+/// Leaders diverge in the first steps, and replicas mostly catch up afterwards.
+fn weight_of_crashes(step: usize, state: &State, (id, action): (i32, Action)) -> u32 {
+    let is_early = step < STEPS / 4;
+    let has_written = state.log(id).last() == Some(&state.cluster.partition().leader_epoch.0);
+    match action {
+        Action::ElectUnclean => 0,
+        Action::Append if has_written => 1,
+        Action::Stop if is_early && has_written => 20,
+        Action::Stop | Action::Crash(_) | Action::LeaveIsr => 1,
+        Action::Fetch if is_early => 1,
+        _ => 20,
+    }
+}
+
+/// The replicas that have a committed record stop in the first steps, so that another one is elected.
+fn weight_of_unclean_elections(step: usize, state: &State, (id, action): (i32, Action)) -> u32 {
+    let is_early = step < STEPS / 3;
+    let has_committed = !state.committed.is_empty() && state.log(id).starts_with(&state.committed);
+    match action {
+        Action::Stop if is_early && has_committed => 100,
+        Action::Start | Action::Fetch if is_early && !state.committed.is_empty() => 1,
+        Action::LeaveIsr if is_early && state.log(id).is_empty() => 10,
+        Action::ElectUnclean => 20,
+        _ => weight_of_crashes(STEPS, state, (id, action)),
+    }
+}
+
+type Weight = fn(usize, &State, (i32, Action)) -> u32;
+
+fn draw_history(model: Elections, first: &State, weight: Weight, random: &mut StdRng) -> Vec<Moment> {
+    let mut moment = Moment { state: first.clone(), checkpoints: [0; 3], acknowledged: Vec::new() };
+    let mut history = Vec::new();
+    while history.len() < STEPS {
+        let state = &moment.state;
+        let mut actions = Vec::new();
+        model.actions(state, &mut actions);
+        if state.cluster.leader().is_none() {
+            actions.push((1, Action::ElectUnclean));
+        }
+        let action =
+            *actions.choose_weighted(random, |action| weight(history.len(), state, *action)).unwrap();
+        let Some(next) = model.next_state(state, action) else { continue };
+        moment = moment.after(next, random);
+        history.push(moment.clone());
     }
     history
 }
 
-/// Returns whether a snapshot had diverged from the committed records.
-fn restore(history: &[Moment], random: &mut StdRng, seed: u64) -> bool {
-    // The controller's snapshot, and then those of the brokers.
+/// The times of the controller's snapshot and of those of the brokers, and the records that must stay.
+type Restore<'a> = ([usize; 4], &'a [i32]);
+
+fn restore_of_all<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a> {
     let times = [(); 4].map(|()| random.random_range(0..STEPS));
-    let committed = &history[*times.iter().min().unwrap()].state.committed;
+    (times, &history[*times.iter().min().unwrap()].state.committed)
+}
+
+/// All nodes crash, and one broker goes back to an earlier time.
+fn restore_of_one<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a> {
+    let crash = random.random_range(STEPS / 2..STEPS);
+    let mut times = [crash; 4];
+    times[random.random_range(1..4)] = random.random_range(0..crash);
+    (times, &history[crash].acknowledged)
+}
+
+/// Returns whether a snapshot had diverged from the committed records.
+fn recover(history: &[Moment], (times, committed): Restore<'_>, random: &mut StdRng, seed: u64) -> bool {
     let snapshot = |id: i32| &history[times[id as usize]];
     let log = |id| snapshot(id).state.log(id);
     let mut cluster = snapshot(0).state.cluster.clone();
@@ -89,16 +140,20 @@ fn restore(history: &[Moment], random: &mut StdRng, seed: u64) -> bool {
     must_keep_records && logs.iter().any(|log| !log.starts_with(committed) && !committed.starts_with(log))
 }
 
-fn check(seeds: std::ops::Range<u64>) {
+fn check(
+    seeds: std::ops::Range<u64>,
+    weight: Weight,
+    restore: for<'a> fn(&'a [Moment], &mut StdRng) -> Restore<'a>,
+) {
     for min_isr in [1, 2] {
         let model = Elections::with_min_isr(min_isr);
         let first = model.init_states().remove(0);
         let mut diverged = 0;
         for seed in seeds.clone() {
             let random = &mut StdRng::seed_from_u64(seed);
-            let history = draw_history(model, &first, random);
+            let history = draw_history(model, &first, weight, random);
             for _ in 0..RESTORES {
-                diverged += usize::from(restore(&history, random, seed));
+                diverged += usize::from(recover(&history, restore(&history, random), random, seed));
             }
         }
         println!("min.insync.replicas={min_isr}: {diverged} restores with a diverged snapshot");
@@ -108,11 +163,22 @@ fn check(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn a_restore_keeps_the_records_that_were_committed_before_its_first_snapshot() {
-    check(0..200);
+    check(0..200, weight_of_crashes, restore_of_all);
 }
 
 #[test]
 #[ignore = "long"]
 fn soak_any_restore_keeps_the_records_that_were_committed_before_its_first_snapshot() {
-    check(200..20_000);
+    check(200..20_000, weight_of_crashes, restore_of_all);
+}
+
+#[test]
+fn one_snapshot_from_before_an_unclean_election_replaces_no_acknowledged_record() {
+    check(0..50, weight_of_unclean_elections, restore_of_one);
+}
+
+#[test]
+#[ignore = "long"]
+fn soak_no_snapshot_from_before_an_unclean_election_replaces_an_acknowledged_record() {
+    check(50..10_000, weight_of_unclean_elections, restore_of_one);
 }
