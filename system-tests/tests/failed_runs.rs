@@ -7,12 +7,12 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, anyhow, ensure};
 use rustix::process::{Pid, Signal, kill_process};
-use system_tests::cluster::Layout;
 use system_tests::cluster::target::{ClusterSpec, Plimsoll};
+use system_tests::cluster::{Cluster, Layout};
 use system_tests::engine::{Options, Suite};
 use system_tests::report;
 use system_tests::report::view::View;
-use system_tests::wait::{self, TIMEOUT};
+use system_tests::wait::{self, TIMEOUT, WaitError};
 
 const RUNNER: &str = env!("CARGO_BIN_EXE_system-tests");
 /// The environment variable that `blocked_teardown_has_a_deadline` sets for its child processes. It makes them hang
@@ -59,6 +59,28 @@ fn block_after(cause: &str) -> anyhow::Result<()> {
             std::thread::park();
         }
     })?;
+    Ok(())
+}
+
+#[test]
+fn an_interruption_ends_the_filling_of_a_disk() -> anyhow::Result<()> {
+    // An interruption is permanent, so it needs its own process.
+    const IS_CHILD: &str = "IS_CHILD";
+    if std::env::var_os(IS_CHILD).is_none() {
+        let child = Command::new(std::env::current_exe()?)
+            .args(["--exact", "failed_runs::an_interruption_ends_the_filling_of_a_disk"])
+            .env(IS_CHILD, "1")
+            .output()?;
+        let output = String::from_utf8_lossy(&child.stdout);
+        assert!(child.status.success() && output.contains("1 passed"), "{output}");
+        return Ok(());
+    }
+    let directory = tempfile::tempdir()?;
+    let spec = ClusterSpec::new(Plimsoll::prepare(|line| eprintln!("{line}"))?);
+    let cluster = Cluster::start(directory.path(), &Layout::new(1, 1), &spec)?;
+    wait::interrupt();
+    let error = cluster.disk(1, 0)?.fill().err().context("the disk was filled")?;
+    assert!(matches!(error.downcast_ref(), Some(WaitError::Interrupted)), "{error:#}");
     Ok(())
 }
 

@@ -13,12 +13,15 @@ use rustix::io::Errno;
 use super::events::EventSource;
 use super::rule_log::RuleLog;
 use crate::cluster::backend::{Host, Medium, Usage, Volume};
+use crate::wait::{self, WaitError};
 
 /// The filler file, which simulates another program that uses up the disk.
 pub(super) const FILLER_FILE: &str = "not-the-brokers.bin";
 const FILLED: &str = "filled";
-/// A script that fills the disk, using progressively smaller writes so that even the last block is used. It fails
-/// unless the final write ran out of space or quota.
+/// A script that appends a part of the filler file, small enough not to delay an interruption.
+const FILL_PART: &str = r#"dd if=/dev/zero bs=1M count=16 status=none >>"$1""#;
+/// A script that fills the rest of the disk, using progressively smaller writes so that even the last block is used.
+/// It fails unless the final write ran out of space or quota.
 const FILL: &str = r#"
 fill() { LC_ALL=C dd if=/dev/zero bs="$1" status=none 2>&1 >>"$2"; }
 fill 1M "$1"; fill 64K "$1"; error=$(fill 4K "$1" 2>&1)
@@ -327,16 +330,22 @@ impl Disk {
     /// Fills all free space with one large file, as if another program had used up the disk.
     ///
     /// # Errors
-    /// When writing fails for another reason than the disk being full.
+    /// When writing fails for another reason than the disk being full, or the run is interrupted.
     pub fn fill(&self) -> anyhow::Result<()> {
         ensure!(!self.hangs(), "{} hangs", self.name);
         self.was_filled.store(true, Ordering::Relaxed);
         // Suspend delays and throttling, or filling the disk would take minutes.
         let _suspension = self.suspend_blocking_faults()?;
-        let mut shell = Command::new("sh");
-        shell.args(["-c", FILL, "fill"]).arg(self.path().join(FILLER_FILE));
+        let shell = |script| {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", script, "fill"]).arg(self.path().join(FILLER_FILE));
+            shell
+        };
         self.events.set(FILLED, true);
-        self.run_checked(shell).map(drop)
+        while self.host.run(shell(FILL_PART))?.status.success() {
+            ensure!(!wait::is_interrupted(), WaitError::Interrupted);
+        }
+        self.run_checked(shell(FILL)).map(drop)
     }
 
     /// Whether [`Self::fill`] was ever called.

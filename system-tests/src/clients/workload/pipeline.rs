@@ -83,7 +83,7 @@ struct Worker {
 
 impl Worker {
     fn run(&self) {
-        while !self.stop.load(Ordering::Relaxed) {
+        while !self.stop.load(Ordering::Relaxed) && !wait::is_interrupted() {
             // Restart with new clients after an error, as a supervised process would.
             if let Err(error) = self.run_until_error() {
                 eprintln!("  restarting copier-{}: {error:#}", self.number);
