@@ -1,7 +1,8 @@
-//! Lets a follower query its leader's offsets. This is needed after a failed Fetch, because an error response does
-//! not include them.
+//! Asks a leader for its offsets, where no Fetch response has them: after an error, or for a replica that does not
+//! fetch.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,13 +11,27 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest, TopicName};
-use kafka_protocol::protocol::StrBytes;
-use wire::client::Client;
-use wire::ids::{LeaderEpoch, Offset, TopicPartition};
+use metadata::controller::LogEnd;
+use wire::client::{CallError, Client};
+use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-const EARLIEST: i64 = -2;
-const EARLIEST_LOCAL: i64 = -4;
+
+/// An offset of the leader's log, with the ListOffsets timestamp that stands for it.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Listed {
+    HighWatermark = -1,
+    Start = -2,
+    LocalStart = -4,
+}
+
+/// Asks where the leader's records of one epoch end.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EpochQuery<'a> {
+    pub(super) partition: &'a TopicPartition,
+    pub(super) current_epoch: LeaderEpoch,
+    pub(super) epoch: LeaderEpoch,
+}
 
 /// Queries one partition on its leader. Each method returns `None` if its request fails.
 #[derive(Debug)]
@@ -29,44 +44,94 @@ pub(super) struct LeaderOffsets {
 
 impl LeaderOffsets {
     pub(super) async fn start(&self) -> Option<Offset> {
-        self.list(EARLIEST).await
+        self.list(Listed::Start).await
     }
 
     pub(super) async fn local_start(&self) -> Option<Offset> {
-        self.list(EARLIEST_LOCAL).await
+        self.list(Listed::LocalStart).await
     }
 
     /// Compares the leader's end offset of `epoch` with `end`. An epoch that its log lacks is `Less`.
     pub(super) async fn compare_end(&self, epoch: LeaderEpoch, end: Offset) -> Option<Ordering> {
-        let partition = OffsetForLeaderPartition::default()
-            .with_partition(self.partition.partition)
-            .with_current_leader_epoch(self.epoch.0)
-            .with_leader_epoch(epoch.0);
-        let topic = OffsetForLeaderTopic::default().with_topic(self.topic()).with_partitions(vec![partition]);
-        let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
-        let mut response =
-            tokio::time::timeout(RESPONSE_TIMEOUT, self.client.call(request)).await.ok()?.ok()?;
-        let found = response.topics.pop()?.partitions.pop()?;
-        if found.error_code != 0 {
-            return None;
-        }
-        Some(if found.leader_epoch == epoch.0 { Offset(found.end_offset).cmp(&end) } else { Ordering::Less })
+        let query = EpochQuery { partition: &self.partition, current_epoch: self.epoch, epoch };
+        let ends = tokio::time::timeout(RESPONSE_TIMEOUT, epoch_ends(&self.client, &[query])).await;
+        let found = ends.ok()?.ok()?.remove(&self.partition)?;
+        Some(if found.epoch == epoch { found.offset.cmp(&end) } else { Ordering::Less })
     }
 
-    async fn list(&self, timestamp: i64) -> Option<Offset> {
+    async fn list(&self, listed: Listed) -> Option<Offset> {
+        let partitions = [(&self.partition, self.epoch)];
+        let offsets = tokio::time::timeout(RESPONSE_TIMEOUT, list_offsets(&self.client, listed, &partitions));
+        offsets.await.ok()?.ok()?.remove(&self.partition)
+    }
+}
+
+/// Lists an offset of `partitions`, which come with their current leader epochs. The result omits those that the
+/// leader refuses.
+pub(super) async fn list_offsets(
+    leader: &Client,
+    listed: Listed,
+    partitions: &[(&TopicPartition, LeaderEpoch)],
+) -> Result<BTreeMap<TopicPartition, Offset>, CallError> {
+    let requested = partitions.iter().map(|(name, current_epoch)| {
         let partition = ListOffsetsPartition::default()
-            .with_partition_index(self.partition.partition)
-            .with_current_leader_epoch(self.epoch.0)
-            .with_timestamp(timestamp);
-        let topic = ListOffsetsTopic::default().with_name(self.topic()).with_partitions(vec![partition]);
-        let request = ListOffsetsRequest::default().with_topics(vec![topic]);
-        let mut response =
-            tokio::time::timeout(RESPONSE_TIMEOUT, self.client.call(request)).await.ok()?.ok()?;
-        let found = response.topics.pop()?.partitions.pop()?;
-        (found.error_code == 0).then_some(Offset(found.offset))
-    }
+            .with_partition_index(name.partition)
+            .with_current_leader_epoch(current_epoch.0)
+            .with_timestamp(listed as i64);
+        (*name, partition)
+    });
+    let topics = by_topic(requested)
+        .map(|(name, partitions)| ListOffsetsTopic::default().with_name(name).with_partitions(partitions));
+    // With a replica id, the latest offset would be the log end offset.
+    let request =
+        ListOffsetsRequest::default().with_replica_id(BrokerId::NONE.0.into()).with_topics(topics.collect());
 
-    fn topic(&self) -> TopicName {
-        TopicName(StrBytes::from_string(self.partition.topic.as_str().to_owned()))
+    let mut offsets = BTreeMap::new();
+    for topic in leader.call(request).await?.topics {
+        for found in topic.partitions.iter().filter(|found| found.error_code == 0) {
+            offsets.insert(
+                TopicPartition::new(topic.name.as_str(), found.partition_index),
+                Offset(found.offset),
+            );
+        }
     }
+    Ok(offsets)
+}
+
+/// Finds the end of each queried epoch, or of the leader's last epoch before it. The result omits the partitions that
+/// the leader refuses.
+pub(super) async fn epoch_ends(
+    leader: &Client,
+    queries: &[EpochQuery<'_>],
+) -> Result<BTreeMap<TopicPartition, LogEnd>, CallError> {
+    let requested = queries.iter().map(|query| {
+        let partition = OffsetForLeaderPartition::default()
+            .with_partition(query.partition.partition)
+            .with_current_leader_epoch(query.current_epoch.0)
+            .with_leader_epoch(query.epoch.0);
+        (query.partition, partition)
+    });
+    let topics = by_topic(requested).map(|(name, partitions)| {
+        OffsetForLeaderTopic::default().with_topic(name).with_partitions(partitions)
+    });
+    let request = OffsetForLeaderEpochRequest::default().with_topics(topics.collect());
+
+    let mut ends = BTreeMap::new();
+    for topic in leader.call(request).await?.topics {
+        for found in topic.partitions.iter().filter(|found| found.error_code == 0) {
+            let end = LogEnd { epoch: LeaderEpoch(found.leader_epoch), offset: Offset(found.end_offset) };
+            ends.insert(TopicPartition::new(topic.topic.as_str(), found.partition), end);
+        }
+    }
+    Ok(ends)
+}
+
+fn by_topic<'a, T>(
+    partitions: impl Iterator<Item = (&'a TopicPartition, T)>,
+) -> impl Iterator<Item = (TopicName, Vec<T>)> {
+    let mut topics = BTreeMap::<&str, Vec<T>>::new();
+    for (name, partition) in partitions {
+        topics.entry(name.topic.as_str()).or_default().push(partition);
+    }
+    topics.into_iter().map(|(name, partitions)| (TopicName(name.to_owned().into()), partitions))
 }

@@ -6,7 +6,6 @@ mod disposition;
 mod found_epochs;
 mod local_log;
 pub(super) mod log_report;
-mod log_start;
 mod problems;
 mod reconcile;
 mod removed_directories;
@@ -14,6 +13,7 @@ mod removed_replicas;
 mod repair;
 mod replica_limit;
 mod stored_history;
+mod withdrawn;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -183,7 +183,7 @@ impl ReplicaManager {
         manager.spawn(Arc::clone(&manager).start_excess_replicas());
         manager.spawn(Arc::clone(&manager).tick());
         manager.spawn(Arc::clone(&manager).announce_log_starts());
-        manager.spawn(Arc::clone(&manager).follow_log_starts());
+        manager.spawn(Arc::clone(&manager).update_withdrawn_replicas());
         manager.spawn(Arc::clone(&manager).follow_disabled_tiering());
         manager
     }
@@ -325,6 +325,16 @@ impl ReplicaManager {
             let lag_max = self.config.lag_max;
             for partition in self.partitions() {
                 partition.step(Event::Ticked { now, lag_max });
+            }
+        }
+    }
+
+    /// Retention and tiering move a log's start without its replica, and a fetch session reads no idle partition.
+    async fn announce_log_starts(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            for partition in self.partitions() {
+                partition.announce_start();
             }
         }
     }

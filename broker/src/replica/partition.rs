@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use bytes::Bytes;
+use metadata::controller::LogEnd;
 use parking_lot::{Mutex, MutexGuard};
 use storage::{LogConfig, PartitionError, PartitionLog};
 use tiered::Restart;
@@ -317,6 +318,30 @@ impl Partition {
         // the leader's log start offset are never read again.
         self.log.set_high_watermark(self.log.high_watermark().max(leader_start));
         self.log.set_start_offset(leader_start).await.map(drop)
+    }
+
+    /// Raises a withdrawn replica's high watermark to the leader's, which is `committed`, but only over the records
+    /// that both logs have. `leader_end` is the end of one of the leader's epochs. If this log lacks that epoch,
+    /// nothing is known yet, and the result is the earlier epoch to ask about.
+    pub(super) async fn adopt_high_watermark(
+        &self,
+        committed: Offset,
+        leader_end: LogEnd,
+    ) -> Option<LeaderEpoch> {
+        let _no_other_role = self.appends.read().await;
+        if !self.is_impaired() || leader_end.epoch == LeaderEpoch::NONE {
+            return None;
+        }
+        let (epoch, end) = self.log.end_offset_for_epoch(leader_end.epoch)?;
+        if epoch < leader_end.epoch {
+            return Some(epoch);
+        }
+        let high_watermark = committed.min(leader_end.offset).min(end);
+        if high_watermark > self.log.high_watermark() {
+            self.log.set_high_watermark(high_watermark);
+            self.log.request_checkpoint();
+        }
+        None
     }
 
     /// Advances the log start offset, at most to the high watermark, and notifies the followers. Returns the

@@ -14,8 +14,8 @@ use crate::commands::shell::{Shell, column};
 const IN_VAIN: &str = "deleting every record would not be enough";
 pub(super) const REFILLS: &str = "it fills again as its replicas catch up";
 
-/// Saturates broker 2, which follows `t`.
-async fn saturate_follower(cluster: &Cluster) {
+/// Saturates broker 2, which follows or leads `t`.
+pub(super) async fn saturate_follower(cluster: &Cluster) {
     leave_free(disk(cluster, 2), 0);
     until("the follower is saturated", async || {
         drop(cluster.produce("t", "more", RECORD_BYTES).await);

@@ -21,3 +21,4 @@ mod split_limits;
 pub(crate) mod support;
 mod throttle;
 mod watermarks;
+mod withdrawn;

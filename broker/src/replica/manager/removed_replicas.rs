@@ -9,19 +9,16 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::future::join_all;
-use kafka_protocol::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName};
 use metadata::MetadataImage;
 use metadata::controller::{LogEnd, SKIPPED_EPOCHS_MIN};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicPartition};
+use wire::ids::{BrokerId, LeaderEpoch, TopicPartition};
 
 use super::ReplicaManager;
 use super::disposition::Disposition;
 use super::log_report::log_end;
+use crate::replica::leader_offsets::{EpochQuery, epoch_ends};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,27 +108,23 @@ impl ReplicaManager {
     }
 
     async fn ask(&self, leader: BrokerId, questions: &Questions) {
-        let response = tokio::time::timeout(TIMEOUT, self.end_offsets(leader, questions)).await;
-        let response = match response.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-            Ok(response) => response,
+        let ends = tokio::time::timeout(TIMEOUT, self.end_offsets(leader, questions)).await;
+        let ends = match ends.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(ends) => ends,
             Err(error) => return tracing::debug!(%leader, %error, "cannot check removed replicas; retrying"),
         };
-        for topic in response.topics {
-            for found in topic.partitions.iter().filter(|found| found.error_code == 0) {
-                let name = TopicPartition::new(topic.topic.as_str(), found.partition);
-                let Some(question) = questions.get(&name) else { continue };
-                let end = LogEnd { epoch: LeaderEpoch(found.leader_epoch), offset: Offset(found.end_offset) };
-                let disposition = question.disposition(end);
-                if disposition == Disposition::Stray {
-                    tracing::error!(
-                        partition = %name, %leader,
-                        "this replica was moved away, but the leader lacks some of its records, as after a restore \
-                         from backups of different times"
-                    );
-                }
-                self.removed_replicas.checked.lock().insert(name.clone(), Some(disposition));
-                self.reconcile(name);
+        for (name, end) in ends {
+            let Some(question) = questions.get(&name) else { continue };
+            let disposition = question.disposition(end);
+            if disposition == Disposition::Stray {
+                tracing::error!(
+                    partition = %name, %leader,
+                    "this replica was moved away, but the leader lacks some of its records, as after a restore \
+                     from backups of different times"
+                );
             }
+            self.removed_replicas.checked.lock().insert(name.clone(), Some(disposition));
+            self.reconcile(name);
         }
     }
 
@@ -139,21 +132,15 @@ impl ReplicaManager {
         &self,
         leader: BrokerId,
         questions: &Questions,
-    ) -> anyhow::Result<OffsetForLeaderEpochResponse> {
+    ) -> anyhow::Result<BTreeMap<TopicPartition, LogEnd>> {
         let address =
             self.endpoint(leader, &self.config.fetcher.listener).context("it has no such listener")?;
-        let mut topics = BTreeMap::<_, Vec<_>>::new();
-        for (name, question) in questions {
-            let partition = OffsetForLeaderPartition::default()
-                .with_partition(name.partition)
-                .with_current_leader_epoch(question.leader_epoch.0)
-                .with_leader_epoch(question.end.unwrap_or(LogEnd::EMPTY).epoch.0);
-            topics.entry(name.topic.to_string()).or_default().push(partition);
-        }
-        let topics = topics.into_iter().map(|(name, partitions)| {
-            OffsetForLeaderTopic::default().with_topic(TopicName(name.into())).with_partitions(partitions)
-        });
-        let request = OffsetForLeaderEpochRequest::default().with_topics(topics.collect());
-        Ok(self.connector().connect_to(leader, address, "replica-removal").await?.call(request).await?)
+        let queries = Vec::from_iter(questions.iter().map(|(partition, question)| EpochQuery {
+            partition,
+            current_epoch: question.leader_epoch,
+            epoch: question.end.unwrap_or(LogEnd::EMPTY).epoch,
+        }));
+        let client = self.connector().connect_to(leader, address, "replica-removal").await?;
+        Ok(epoch_ends(&client, &queries).await?)
     }
 }
