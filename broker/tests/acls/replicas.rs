@@ -4,6 +4,7 @@ use kafka_protocol::messages::MetadataRequest;
 
 use super::*;
 use crate::cluster::{Cluster, fetch};
+use crate::disk_pressure::support::{until_directory, write};
 
 async fn start(brokers: i32) -> Cluster {
     let cluster =
@@ -35,6 +36,24 @@ async fn a_follower_needs_only_cluster_action_and_enforces_acls_from_its_first_r
         cluster.partition("t", 1).await.unwrap().isr_nodes.len() == 2
     })
     .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_withdrawn_replica_needs_only_cluster_action_to_follow_a_trim() {
+    let mut cluster = start(2).await;
+    write(&cluster, "trimmed", &[1, 2], 8).await;
+    cluster.member(2).leave_free(0);
+    cluster.produce_until_accepted("trimmed", "last", 900_000).await;
+    until_directory(&cluster, 2, 0, "state", "saturated").await;
+    cluster.stop_member(2).await;
+    cluster.delete_records("trimmed").await;
+
+    let client = cluster.client(1).await;
+    create(&client, vec![acl(Deny, Operation::All, Resource::topic("trimmed"))]).await;
+    await_acls(&client, 1).await;
+    cluster.start_member(2).await;
+    until_directory(&cluster, 2, 0, "state", "online").await;
     cluster.stop().await;
 }
 

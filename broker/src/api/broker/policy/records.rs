@@ -74,8 +74,13 @@ impl BrokerPolicy for FetchRequest {
     }
 }
 
+/// Unlike in Kafka, ClusterAction is enough, because replicas ask their leaders for offsets. It allows reading every
+/// record anyway.
 impl BrokerPolicy for ListOffsetsRequest {
     fn screen(&mut self, access: &Access) -> Screening<ListOffsetsResponse> {
+        if access.allows_quietly(ClusterAction, Resource::CLUSTER) {
+            return Screening::Allow;
+        }
         let refused = extract(
             &mut self.topics,
             |topic| access.check(Describe, Resource::topic(topic.name.as_str())),
