@@ -60,6 +60,12 @@ fn explain(note: &Note, style: &Style<'_>) -> String {
             "{partition} has damaged records. It is not compacted or split until they are repaired or given up; \
              `plimsoll log-dirs` lists them."
         ),
+        Note::OpenTransaction { partition, transaction, held_bytes } if transaction.is_withdrawn => format!(
+            "A transaction of producer {} was open when this replica of {partition} stopped copying. It keeps {} from \
+             compaction and tiering until the directory is online again, even if it has ended.",
+            transaction.producer_id,
+            bytes(*held_bytes),
+        ),
         Note::OpenTransaction { partition, transaction, held_bytes } => format!(
             "A transaction of producer {} in {partition} has been open for at least {}, and keeps {} from compaction \
              and tiering. If it outlasts its timeout, it hangs, and this aborts it:\n  {}",

@@ -88,6 +88,9 @@ pub(crate) struct OpenTransaction {
     pub(crate) first_offset: i64,
     /// The number of seconds for which the broker has seen the transaction open.
     pub(crate) age_s: u64,
+    /// Whether the replica is withdrawn, and so gets no marker, although the transaction may have ended.
+    #[serde(default)]
+    pub(crate) is_withdrawn: bool,
 }
 
 /// The disk usage of one segment.

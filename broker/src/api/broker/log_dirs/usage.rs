@@ -26,6 +26,7 @@ use crate::pressure::advice::superseded::Superseded;
 use crate::pressure::advice::usage::{
     CompactionGain, DamagedRange, OpenTransaction, ReplicaUsage, SegmentUsage, SplitQuery,
 };
+use crate::replica::Partition;
 
 /// The maximum number of bytes that one request reads to estimate how much space compaction would free.
 const READ_BYTES_MAX: u64 = 4 << 30;
@@ -137,10 +138,13 @@ async fn measure_all(broker: &Broker, query: &UsageQuery) -> Vec<ReplicaUsage> {
     replicas
 }
 
-fn remote_log(broker: &Broker, log: &PartitionLog) -> Option<Arc<RemoteLog>> {
+fn replica_of(broker: &Broker, log: &PartitionLog) -> Option<Arc<Partition>> {
     let name = log.topic_partition();
-    let partition = broker.replicas.find(name.topic.as_str(), Uuid::nil(), name.partition).ok()?;
-    broker.replicas.remote_copies(&partition)
+    broker.replicas.find(name.topic.as_str(), Uuid::nil(), name.partition).ok()
+}
+
+fn remote_log(broker: &Broker, log: &PartitionLog) -> Option<Arc<RemoteLog>> {
+    broker.replicas.remote_copies(replica_of(broker, log)?.as_ref())
 }
 
 /// The base offset of the first segment that `min.compaction.lag.ms` keeps from compaction.
@@ -168,12 +172,13 @@ fn with_most_segments<'a>(logs: impl Iterator<Item = &'a PartitionLog>) -> Vec<S
     counts.into_iter().take(TOPICS_MAX).map(|(topic, _)| topic.to_string()).collect()
 }
 
-async fn open_transaction(log: &PartitionLog) -> Option<OpenTransaction> {
+async fn open_transaction(broker: &Broker, log: &PartitionLog) -> Option<OpenTransaction> {
     let age_s = log.open_transaction_age()?.as_secs();
     let producers = log.active_producers().await.ok()?;
     let (first_offset, id) =
         producers.iter().filter_map(|(id, it)| Some((it.transaction_start?, *id))).min()?;
-    Some(OpenTransaction { producer_id: id.0, first_offset: first_offset.0, age_s })
+    let is_withdrawn = replica_of(broker, log).is_some_and(|replica| replica.is_impaired());
+    Some(OpenTransaction { producer_id: id.0, first_offset: first_offset.0, age_s, is_withdrawn })
 }
 
 /// Measures a replica's disk usage. A log that cannot be measured is omitted, because commands to free its space
@@ -227,7 +232,7 @@ async fn measure(
         is_cleaner_off: !broker.config.log_cleaner_enable,
         is_tiered,
         damage: damage.collect(),
-        open_transaction: open_transaction(log).await,
+        open_transaction: open_transaction(broker, log).await,
         is_uploading: broker.tiering.is_some()
             && TopicTiering::mode(&broker.image(), &name.topic) == Mode::Copy,
         local_start_offset: Some(log.local_start_offset().0),
