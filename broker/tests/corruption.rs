@@ -7,8 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cluster::{Cluster, fetch, until};
+use crate::one_node::text;
 use broker::api::broker::log_dirs::{Damaged, DropDamagedRequest, Dropped, LogDirsReportRequest};
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::OffsetForLeaderEpochRequest;
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use serde_json::{Value, json};
 
@@ -51,7 +56,7 @@ async fn until_corrupt(cluster: &Cluster, id: i32, offset: i64) {
 }
 
 /// Reads a replica's segment files as one sequence of bytes, because a repair on a full disk may split a segment.
-fn log_content(cluster: &Cluster, id: i32) -> std::io::Result<Vec<u8>> {
+pub(crate) fn log_content(cluster: &Cluster, id: i32) -> std::io::Result<Vec<u8>> {
     let entries = fs::read_dir(segment(cluster, id).parent().unwrap())?.flatten();
     let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
@@ -164,6 +169,35 @@ async fn a_single_replica_reports_its_damage_and_serves_the_rest() {
     cluster.produce_until_accepted("t", "g", VALUE_BYTES).await;
     assert_eq!(drop_damaged(&cluster, 2, false).await.dropped_offsets, [(2, 2)]);
     assert_eq!(cluster.read_all("t").await, ["a", "b", "d", "e", "f", "g"]);
+    cluster.stop().await;
+}
+
+/// A withdrawn replica would take an earlier epoch's end for a divergence, and truncate its intact copy.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_gives_no_end_for_an_epoch_that_its_damage_may_hide() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.create_topic_on("t", &[2]).await;
+    let mut epochs = Vec::new();
+    for keys in KEYS.chunks(2) {
+        cluster.stop_member(2).await;
+        cluster.start_member(2).await;
+        for key in keys {
+            cluster.produce_until_accepted("t", key, VALUE_BYTES).await;
+        }
+        epochs.push(cluster.partition("t", 2).await.unwrap().leader_epoch);
+    }
+    cluster.stop_member(2).await;
+    damage(&cluster, 2, &[2, 3]);
+    fs::remove_file(segment(&cluster, 2).with_file_name("leader-epoch-checkpoint")).unwrap();
+    cluster.start_member(2).await;
+    until_corrupt(&cluster, 2, 2).await;
+
+    let partitions = epochs.iter().map(|epoch| OffsetForLeaderPartition::default().with_leader_epoch(*epoch));
+    let topic = OffsetForLeaderTopic::default().with_topic(text("t")).with_partitions(partitions.collect());
+    let request = OffsetForLeaderEpochRequest::default().with_topics(vec![topic]);
+    let response = cluster.client(2).await.call(request).await.unwrap();
+    let errors = Vec::from_iter(response.topics[0].partitions.iter().map(|found| found.error_code));
+    assert_eq!(errors, [0, ResponseError::KafkaStorageError.code(), 0], "{response:?}");
     cluster.stop().await;
 }
 

@@ -33,6 +33,18 @@ pub(super) struct EpochQuery<'a> {
     pub(super) epoch: LeaderEpoch,
 }
 
+/// What a leader has said about a replica's log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Comparison {
+    pub(super) leader: BrokerId,
+    /// The replica's latest epoch and log end offset when it asked.
+    pub(super) position: LogEnd,
+    /// The leader's end of that epoch, or of its last epoch before it.
+    pub(super) leader_end: LogEnd,
+    /// The leader's high watermark, which a new leader may not know yet.
+    pub(super) committed: Option<Offset>,
+}
+
 /// Queries one partition on its leader. Each method returns `None` if its request fails.
 #[derive(Debug)]
 pub(super) struct LeaderOffsets {
@@ -73,6 +85,9 @@ pub(super) async fn list_offsets(
     listed: Listed,
     partitions: &[(&TopicPartition, LeaderEpoch)],
 ) -> Result<BTreeMap<TopicPartition, Offset>, CallError> {
+    if partitions.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let requested = partitions.iter().map(|(name, current_epoch)| {
         let partition = ListOffsetsPartition::default()
             .with_partition_index(name.partition)

@@ -17,6 +17,7 @@ use wire::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicIdPartition, To
 use super::dirty_partitions::{Subscribers, WakePolicy};
 use super::error::ReplicaError;
 use super::isr_changer::Proposal;
+use super::leader_offsets::Comparison;
 use super::purgatory::{OffsetSnapshot, Purgatory};
 use super::remote::{RemotePart, RemoteStorage};
 use super::role::{Assignment, Event, Following, Leadership, Role};
@@ -320,28 +321,43 @@ impl Partition {
         self.log.set_start_offset(leader_start).await.map(drop)
     }
 
-    /// Raises a withdrawn replica's high watermark to the leader's, which is `committed`, but only over the records
-    /// that both logs have. `leader_end` is the end of one of the leader's epochs. If this log lacks that epoch,
-    /// nothing is known yet, and the result is the earlier epoch to ask about.
-    pub(super) async fn adopt_high_watermark(
+    /// The latest epoch and the log end offset, which a leader compares with its own log.
+    pub(super) fn position(&self) -> Option<LogEnd> {
+        Some(LogEnd { epoch: self.log.latest_epoch()?, offset: self.log.end_offset() })
+    }
+
+    /// Does for a withdrawn replica what an empty fetch response does for a follower: it truncates a log that has
+    /// diverged, or else raises its high watermark. `is_leader_current` tells whether the metadata still has the
+    /// leader epoch of the comparison.
+    pub(super) async fn adopt_comparison(
         &self,
-        committed: Offset,
-        leader_end: LogEnd,
-    ) -> Option<LeaderEpoch> {
+        comparison: Comparison,
+        is_leader_current: impl FnOnce() -> bool,
+    ) -> Result<(), PartitionError> {
+        let Comparison { leader, position, leader_end, committed } = comparison;
         let _no_other_role = self.appends.read().await;
-        if !self.is_impaired() || leader_end.epoch == LeaderEpoch::NONE {
-            return None;
+        // The replica may have followed or led since the comparison.
+        if !self.is_impaired() || self.position() != Some(position) || !is_leader_current() {
+            return Ok(());
         }
-        let (epoch, end) = self.log.end_offset_for_epoch(leader_end.epoch)?;
-        if epoch < leader_end.epoch {
-            return Some(epoch);
+        if leader_end < position {
+            tracing::info!(partition = %self.name(), %leader, "a withdrawn replica has diverged from its leader");
+            return self.truncate_diverged(leader, leader_end).await;
         }
-        let high_watermark = committed.min(leader_end.offset).min(end);
-        if high_watermark > self.log.high_watermark() {
-            self.log.set_high_watermark(high_watermark);
+        if let Some(committed) = committed
+            && committed.min(position.offset) > self.log.high_watermark()
+        {
+            self.log.set_high_watermark(committed.min(position.offset));
             self.log.request_checkpoint();
         }
-        None
+        Ok(())
+    }
+
+    /// Whether the records of `epoch` may lie in a damaged range of this log, which has `found` as the end of that
+    /// epoch. Reporting a divergence would then make the reader truncate its intact copy.
+    pub(crate) fn may_have_lost(&self, epoch: LeaderEpoch, found: (LeaderEpoch, Offset)) -> bool {
+        let (found_epoch, end) = found;
+        found_epoch < epoch && self.log.damage().iter().any(|damage| damage.offsets.end == end)
     }
 
     /// Advances the log start offset, at most to the high watermark, and notifies the followers. Returns the
@@ -370,6 +386,11 @@ impl Partition {
     ) -> Result<(), ReplicaError> {
         let _in_flight = self.appends.read().await;
         self.check_following(from)?;
+        Ok(self.truncate_diverged(from.leader, LogEnd { epoch, offset: end }).await?)
+    }
+
+    async fn truncate_diverged(&self, leader: BrokerId, leader_end: LogEnd) -> Result<(), PartitionError> {
+        let LogEnd { epoch, offset: end } = leader_end;
         let own_end = self.log.end_offset_for_epoch(epoch).map_or(end, |(_, own_end)| own_end);
         let cut = end.min(own_end);
         tracing::info!(partition = %self.name(), %epoch, %cut, "truncating to the leader's diverging offset");
@@ -378,7 +399,7 @@ impl Partition {
         // watermark past them.
         if cut.max(self.log.start_offset()) < high_watermark {
             tracing::error!(
-                partition = %self.name(), leader = %from.leader, %cut, %high_watermark,
+                partition = %self.name(), %leader, %cut, %high_watermark,
                 "truncating committed records that the elected leader lacks, as after an unclean election"
             );
         }

@@ -9,6 +9,7 @@ use crate::trace::{self, Line};
 /// Each of these log messages stands for a rare branch, which a long search must reach.
 pub(crate) const BRANCHES: &[&str] = &[
     "a broker's process has ended",
+    "a withdrawn replica has diverged",
     "cannot write the group's state; rolling back",
     "compacted a log",
     "continuing after remote records that no replica has",

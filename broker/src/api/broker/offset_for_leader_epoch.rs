@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
@@ -12,7 +13,6 @@ use wire::ids::{LeaderEpoch, Offset};
 
 use crate::api::broker::Broker;
 use crate::network::RequestContext;
-use crate::replica::ReplicaError;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -24,7 +24,7 @@ pub(super) async fn handle(
             let response = EpochEndOffset::default().with_partition(requested.partition);
             match end(broker, &topic.topic.0, requested) {
                 Ok((epoch, end)) => response.with_leader_epoch(epoch.0).with_end_offset(end.0),
-                Err(error) => response.with_error_code(error.response_error().code()),
+                Err(error) => response.with_error_code(error.code()),
             }
         };
         let partitions = topic.partitions.iter().map(respond).collect();
@@ -37,10 +37,16 @@ fn end(
     broker: &Broker,
     topic: &str,
     requested: &OffsetForLeaderPartition,
-) -> Result<(LeaderEpoch, Offset), ReplicaError> {
-    let partition = broker.replicas.find(topic, Uuid::nil(), requested.partition)?;
-    partition.check_epoch(LeaderEpoch(requested.current_leader_epoch), true)?;
-    let epoch = Some(LeaderEpoch(requested.leader_epoch)).filter(|epoch| *epoch != LeaderEpoch::NONE);
-    let found = epoch.and_then(|epoch| partition.log().end_offset_for_epoch(epoch));
-    Ok(found.unwrap_or((LeaderEpoch::NONE, Offset(-1))))
+) -> Result<(LeaderEpoch, Offset), ResponseError> {
+    let partition = broker.replicas.find(topic, Uuid::nil(), requested.partition);
+    let partition = partition.map_err(|error| error.response_error())?;
+    let checked = partition.check_epoch(LeaderEpoch(requested.current_leader_epoch), true);
+    checked.map_err(|error| error.response_error())?;
+
+    let epoch = LeaderEpoch(requested.leader_epoch);
+    match partition.log().end_offset_for_epoch(epoch) {
+        Some(found) if partition.may_have_lost(epoch, found) => Err(ResponseError::KafkaStorageError),
+        Some(found) if epoch != LeaderEpoch::NONE => Ok(found),
+        _ => Ok((LeaderEpoch::NONE, Offset(-1))),
+    }
 }

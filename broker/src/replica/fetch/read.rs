@@ -424,9 +424,7 @@ pub(super) fn diverging(
         }
         None => return Err(ResponseError::OffsetOutOfRange),
     };
-    // The reader's last epoch may lie in a damaged range of this log. Fail instead of reporting a divergence, so
-    // that the reader does not truncate its intact copy.
-    if epoch < last && log.damage().iter().any(|damage| damage.offsets.end == end) {
+    if partition.may_have_lost(last, (epoch, end)) {
         return Err(ResponseError::KafkaStorageError);
     }
     let diverges = epoch < last || end < Offset(requested.fetch_offset);

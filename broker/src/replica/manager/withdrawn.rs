@@ -1,5 +1,6 @@
 //! Brings a leader's offsets to its withdrawn replicas, which do not fetch. They need its log start offset for
-//! `DeleteRecords` to free their space, and its high watermark for compaction and offloading.
+//! `DeleteRecords` to free their space, its epochs to truncate diverged records, and its high watermark for compaction
+//! and offloading.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,12 +9,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures::future::join_all;
 use tokio::time::timeout;
-use uuid::Uuid;
 use wire::client::Client;
 use wire::ids::{BrokerId, LeaderEpoch, TopicPartition};
 
 use super::ReplicaManager;
-use crate::replica::leader_offsets::{EpochQuery, Listed, epoch_ends, list_offsets};
+use crate::replica::leader_offsets::{Comparison, EpochQuery, Listed, epoch_ends, list_offsets};
 use crate::replica::partition::Partition;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -42,13 +42,11 @@ impl ReplicaManager {
     fn withdrawn_by_leader(&self) -> BTreeMap<BrokerId, Withdrawn> {
         let mut leaders = BTreeMap::<BrokerId, Withdrawn>::new();
         for partition in self.partitions() {
-            let name = partition.name().clone();
             if partition.log().is_saturated()
                 && partition.is_impaired()
-                && let Some((leader, epoch)) =
-                    self.leader_elsewhere(name.topic.as_str(), partition.id().topic_id.0, name.partition)
+                && let Some((leader, epoch)) = self.leader_of(&partition)
             {
-                leaders.entry(leader).or_default().insert(name, (partition, epoch));
+                leaders.entry(leader).or_default().insert(partition.name().clone(), (partition, epoch));
             }
         }
         leaders
@@ -60,14 +58,15 @@ impl ReplicaManager {
         let client =
             timeout(TIMEOUT, self.connector().connect_to(leader, address, "replica-log-start")).await??;
         self.adopt_starts(&client, replicas).await?;
-        self.adopt_high_watermarks(&client, replicas).await
+        self.compare_logs(leader, &client, replicas).await
     }
 
     async fn adopt_starts(&self, leader: &Client, replicas: &Withdrawn) -> anyhow::Result<()> {
         let all: Vec<_> = replicas.iter().map(|(name, (_, epoch))| (name, *epoch)).collect();
         for (name, start) in timeout(TIMEOUT, list_offsets(leader, Listed::Start, &all)).await?? {
+            // ListOffsets identifies topics by name, so check that the topic has not been recreated meanwhile.
             if let Some((partition, _)) = replicas.get(&name)
-                && self.is_hosted(partition)
+                && self.leader_of(partition).is_some()
                 && let Err(error) = partition.adopt_start(start).await
             {
                 tracing::debug!(partition = %name, %error, "cannot move the log start offset");
@@ -76,47 +75,52 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Commits the records that a replica shares with its leader, up to the leader's high watermark. A replica's own
-    /// high watermark is far behind if the broker crashed before a checkpoint.
-    async fn adopt_high_watermarks(&self, leader: &Client, replicas: &Withdrawn) -> anyhow::Result<()> {
+    /// A former leader may hold many records that its successor lacks, and a replica's high watermark is far behind
+    /// if the broker crashed before a checkpoint. After a truncation, the next round compares an earlier epoch.
+    async fn compare_logs(
+        &self,
+        leader: BrokerId,
+        client: &Client,
+        replicas: &Withdrawn,
+    ) -> anyhow::Result<()> {
         let mut queries = Vec::new();
+        let mut positions = Vec::new();
+        let mut uncommitted = Vec::new();
         for (name, (partition, current_epoch)) in replicas {
-            let log = partition.log();
-            if log.high_watermark() < log.end_offset()
-                && let Some(epoch) = log.latest_epoch()
-            {
-                queries.push(EpochQuery { partition: name, current_epoch: *current_epoch, epoch });
+            let Some(position) = partition.position() else { continue };
+            queries.push(EpochQuery {
+                partition: name,
+                current_epoch: *current_epoch,
+                epoch: position.epoch,
+            });
+            positions.push((partition, *current_epoch, position));
+            if partition.log().high_watermark() < position.offset {
+                uncommitted.push((name, *current_epoch));
             }
         }
-        if queries.is_empty() {
-            return Ok(());
-        }
-        let uncommitted: Vec<_> =
-            queries.iter().map(|query| (query.partition, query.current_epoch)).collect();
-        let committed = timeout(TIMEOUT, list_offsets(leader, Listed::HighWatermark, &uncommitted)).await??;
+        let ends = timeout(TIMEOUT, epoch_ends(client, &queries)).await??;
+        let committed = timeout(TIMEOUT, list_offsets(client, Listed::HighWatermark, &uncommitted)).await??;
 
-        // Each round asks about earlier epochs, until it reaches one that both logs have.
-        while !queries.is_empty() {
-            let ends = timeout(TIMEOUT, epoch_ends(leader, &queries)).await??;
-            for query in std::mem::take(&mut queries) {
-                let name = query.partition;
-                if let Some((partition, _)) = replicas.get(name)
-                    && let (Some(committed), Some(end)) = (committed.get(name), ends.get(name))
-                    && self.is_hosted(partition)
-                    && let Some(epoch) = partition.adopt_high_watermark(*committed, *end).await
-                    && epoch < query.epoch
-                {
-                    queries.push(EpochQuery { epoch, ..query });
-                }
+        for (partition, current_epoch, position) in positions {
+            let name = partition.name();
+            let Some(&leader_end) = ends.get(name) else { continue };
+            // A leader has no end for an epoch beyond its own, as after a restore of the metadata.
+            if leader_end.epoch == LeaderEpoch::NONE {
+                continue;
+            }
+            let comparison =
+                Comparison { leader, position, leader_end, committed: committed.get(name).copied() };
+            let is_leader_current = || self.leader_of(partition) == Some((leader, current_epoch));
+            if let Err(error) = partition.adopt_comparison(comparison, is_leader_current).await {
+                tracing::debug!(partition = %name, %error, "cannot truncate a withdrawn replica");
             }
         }
         Ok(())
     }
 
-    /// The requests identify topics by name, so a topic may have been created again meanwhile.
-    fn is_hosted(&self, partition: &Arc<Partition>) -> bool {
+    /// The other broker that leads the partition, and its epoch. `None` also if the topic was deleted.
+    fn leader_of(&self, partition: &Partition) -> Option<(BrokerId, LeaderEpoch)> {
         let name = partition.name();
-        self.find(name.topic.as_str(), Uuid::nil(), name.partition)
-            .is_ok_and(|it| Arc::ptr_eq(&it, partition))
+        self.leader_elsewhere(name.topic.as_str(), partition.id().topic_id.0, name.partition)
     }
 }
