@@ -145,12 +145,22 @@ impl Epochs {
     }
 
     pub(super) fn save(&self, dir: &Path) -> Result<(), FileError> {
+        io::replace(&dir.join(names::EPOCHS), self.content().as_bytes())
+    }
+
+    /// Writes the checkpoint over the old one, for a disk without room for both. Returns false if that is not possible.
+    /// A crash can leave a damaged checkpoint, which recovery rebuilds.
+    pub(super) fn overwrite(&self, dir: &Path) -> Result<bool, FileError> {
+        io::overwrite(dir.join(names::EPOCHS), self.content().as_bytes())
+    }
+
+    fn content(&self) -> String {
         debug_assert!(self.is_ordered(), "the checkpoint would be unreadable: {self:?}");
         let mut content = format!("0\n{}\n", self.0.len());
         for entry in &self.0 {
             content.push_str(&format!("{} {}\n", entry.epoch, entry.start_offset));
         }
-        io::replace(&dir.join(names::EPOCHS), content.as_bytes())
+        content
     }
 }
 

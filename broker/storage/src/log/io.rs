@@ -515,6 +515,23 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     written
 }
 
+/// Writes `content` over a file's own blocks, which is not atomic. Returns false if the file is missing, a backup
+/// shares it, or there is no room. It may then be damaged.
+pub(crate) fn overwrite(path: PathBuf, content: &[u8]) -> Result<bool, FileError> {
+    let written = DiskFile::open(path).and_then(|file| {
+        if file.shared_bytes() > 0 {
+            return Ok(false);
+        }
+        file.write_at(&mut [IoSlice::new(content)], 0)?;
+        file.truncate(content.len() as u64)?;
+        file.sync_new().map(|()| true)
+    });
+    match written {
+        Err(error) if is_not_found(&error) || is_full(&error) => Ok(false),
+        written => written,
+    }
+}
+
 /// The names in a directory.
 pub(crate) fn list(dir: &Path) -> Result<Vec<String>, FileError> {
     fault::check("list").map_err(|errno| error("list", dir, errno))?;

@@ -163,14 +163,19 @@ impl Log {
         Ok(())
     }
 
-    /// Like [`save_epochs`](Self::save_epochs), but if the disk is full, deletes the outdated checkpoint file
-    /// instead. Opening the log rebuilds a missing checkpoint from the batches.
+    /// Like [`save_epochs`](Self::save_epochs), but if the disk is full, overwrites the outdated checkpoint file, or
+    /// else deletes it. Opening the log rebuilds a missing checkpoint from the batches that compaction has left.
     pub(in crate::log) fn save_or_remove_epochs(&mut self) -> Result<(), FileError> {
         let is_optional = account::is_saturated() && self.lacks_epochs_file();
         let saved = if is_optional { account::optional(|| self.save_epochs()) } else { self.save_epochs() };
         if let Err(error) = saved {
             io::unless_full(Err(error))?;
-            io::remove(&self.dir.join(names::EPOCHS))?;
+            let epochs = self.shared.read().epochs.clone();
+            if epochs.overwrite(&self.dir)? {
+                self.epochs_changed = false;
+            } else {
+                io::remove(&self.dir.join(names::EPOCHS))?;
+            }
         }
         Ok(())
     }
