@@ -41,6 +41,7 @@ const LOG_LAYERS: &[&str] = &[
     "compaction",
     "open",
     "write",
+    "epoch_gaps",
     "read",
     "state",
     "segment",

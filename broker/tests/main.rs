@@ -15,6 +15,7 @@ mod commands;
 mod controllers_found_one_quorum;
 mod coordinator_failover;
 mod coordinators_survive_a_restart;
+mod copied_epochs;
 mod corruption;
 mod deleted_files;
 mod deletion;

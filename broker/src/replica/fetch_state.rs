@@ -11,7 +11,8 @@ use wire::client::Client;
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::fetch_session::Key;
-use super::leader_offsets::LeaderOffsets;
+use super::leader_epochs::{LeaderEpochs, QueryConnection};
+use super::leader_offsets::{LeaderOffsets, QueryError};
 use super::partition::Partition;
 use super::role::Following;
 use super::throttle::Throttle;
@@ -34,6 +35,7 @@ pub(super) struct PartitionFetchState {
     lags: bool,
     /// The log end offset when the leader last returned OFFSET_MOVED_TO_TIERED_STORAGE.
     remote_from: Option<Offset>,
+    epochs: LeaderEpochs,
     pub(super) backoff: Backoff,
 }
 
@@ -42,7 +44,15 @@ impl PartitionFetchState {
     /// follow `leader`.
     pub(super) fn begin(partition: Arc<Partition>, leader: BrokerId, backoff: Backoff) -> Option<Self> {
         let following = partition.following().filter(|following| following.leader == leader)?;
-        Some(Self { partition, following, last_requested: None, lags: true, remote_from: None, backoff })
+        Some(Self {
+            partition,
+            following,
+            last_requested: None,
+            lags: true,
+            remote_from: None,
+            epochs: LeaderEpochs::default(),
+            backoff,
+        })
     }
 
     pub(super) fn key(&self) -> Key {
@@ -93,7 +103,7 @@ impl PartitionFetchState {
         leader: &Arc<Client>,
         throttle: &Throttle,
     ) -> bool {
-        let Self { partition, following, .. } = &*self;
+        let (partition, following) = (&self.partition, &self.following);
         let diverging = &response.diverging_epoch;
         let done = match ResponseError::try_from_code(response.error_code) {
             None if diverging.end_offset >= 0 => {
@@ -108,7 +118,12 @@ impl PartitionFetchState {
                 if partition.throttled().as_follower() {
                     throttle.pass(records.len(), Instant::now());
                 }
-                let copied = partition.copied(*following, records, committed, start).await;
+                // The records are fetched again after the lookup, so that they do not stay in memory.
+                let Some(gaps) = self.epochs.gaps(partition.log(), &records) else { return false };
+                let copied = partition.copied(*following, records, gaps, committed, start).await;
+                if copied.is_ok() {
+                    self.epochs = LeaderEpochs::default();
+                }
                 self.lags = self.partition.log().end_offset() < committed;
                 copied
             }
@@ -148,6 +163,38 @@ impl PartitionFetchState {
             tracing::info!(partition = %self.partition.name(), %error, "cannot copy a partition");
         }
         done.is_ok()
+    }
+
+    /// Whether the last response needs [a lookup](Self::look_up_epochs) before its records can be appended.
+    pub(super) const fn needs_epochs(&self) -> bool {
+        self.epochs.must_ask()
+    }
+
+    /// Asks the leader at `address` for the epochs of its compacted records. Returns whether that has succeeded.
+    pub(super) async fn look_up_epochs(
+        &mut self,
+        connection: &mut QueryConnection,
+        address: Option<(String, u16)>,
+    ) -> bool {
+        let asked = match address {
+            Some(address) if self.follows() => self.ask_for_epochs(connection, address).await,
+            _ => Ok(()),
+        };
+        self.epochs.forget_gaps();
+        if let Err(error) = &asked {
+            tracing::info!(partition = %self.partition.name(), %error, "cannot find the leader epochs of compacted records");
+            connection.close();
+        }
+        asked.is_ok()
+    }
+
+    async fn ask_for_epochs(
+        &mut self,
+        connection: &mut QueryConnection,
+        address: (String, u16),
+    ) -> Result<(), QueryError> {
+        let leader = self.leader_offsets(&connection.client(address).await?);
+        self.epochs.ask(&leader).await
     }
 
     fn leader_offsets(&self, leader: &Arc<Client>) -> LeaderOffsets {

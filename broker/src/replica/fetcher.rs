@@ -1,4 +1,4 @@
-//! A replica fetcher: one task and one connection that copy some partitions from their leader.
+//! A replica fetcher: one task that copies some partitions from their leader.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use futures::stream::{FuturesUnordered, StreamExt as _};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use wire::client::{CallError, Client, ConnectError};
@@ -18,6 +18,7 @@ use wire::ids::BrokerId;
 use super::fetch_session::{FetchSession, Key};
 use super::fetch_state::PartitionFetchState;
 use super::fetcher_memory::{BlockedDirectories, ResponseMemory, Share};
+use super::leader_epochs::QueryConnection;
 use super::partition::Partition;
 use super::throttle::Throttles;
 use crate::lifecycle::{BrokerConnection, BrokerStatus, Metadata};
@@ -79,7 +80,7 @@ pub(super) struct FetcherContext {
 /// The partitions of a fetcher that has stopped.
 pub(super) struct Released {
     pub(super) partitions: Vec<Arc<Partition>>,
-    /// The partitions whose append is still blocked on a disk.
+    /// The partitions that still wait for a disk or for the leader's epochs.
     pub(super) blocked: JoinSet<(PartitionFetchState, bool)>,
 }
 
@@ -100,12 +101,14 @@ pub(super) struct Fetcher {
     busy_until: Instant,
     swept: Instant,
     connection: BrokerConnection,
+    /// One partition at a time uses it.
+    query_connection: Arc<Mutex<QueryConnection>>,
     memory: ResponseMemory,
     /// This fetcher's share of the response memory, held while it has partitions.
     share: Option<Share>,
     blocked_directories: BlockedDirectories,
-    /// The appends that are waiting for a slow or hung disk. A partition is left out of the fetch session until its
-    /// append completes, so that the other partitions keep replicating.
+    /// The partitions that wait for a slow or hung disk, or for the leader's epochs. They are left out of the fetch
+    /// session meanwhile, so that the other partitions keep replicating.
     blocked: JoinSet<(PartitionFetchState, bool)>,
 }
 
@@ -116,6 +119,7 @@ impl Fetcher {
         added: mpsc::UnboundedReceiver<Arc<Partition>>,
     ) -> Self {
         let FetcherContext { me, config, connector, metadata, broker_status, throttles, memory } = context;
+        let query_connection = QueryConnection::new(connector.clone(), source, client_id(me));
         Self {
             me,
             source,
@@ -131,6 +135,7 @@ impl Fetcher {
             busy_until: Instant::now(),
             swept: Instant::now(),
             connection: BrokerConnection::default(),
+            query_connection: Arc::new(Mutex::new(query_connection)),
             memory,
             share: None,
             blocked_directories: BlockedDirectories::default(),
@@ -144,6 +149,7 @@ impl Fetcher {
         while !(self.added.is_closed() && self.added.is_empty()) {
             if self.fetch_states.is_empty() && self.blocked.is_empty() {
                 self.connection.close();
+                self.query_connection.lock().await.close();
                 self.share = None;
                 match self.added.recv().await {
                     Some(partition) => self.add(partition),
@@ -219,11 +225,7 @@ impl Fetcher {
             self.add(partition);
         }
         while let Some(Ok((fetch_state, is_applied))) = self.blocked.try_join_next() {
-            // This partition is no longer waiting for the disk, so resume fetching it. If it was added to this
-            // fetcher again meanwhile, in a newer leader epoch, keep the newer fetch state and discard this one.
-            if !self.fetch_states.contains_key(&fetch_state.key()) {
-                self.reschedule(fetch_state, is_applied);
-            }
+            self.unblock(fetch_state, is_applied);
         }
         self.blocked_directories.sweep();
 
@@ -276,11 +278,25 @@ impl Fetcher {
         Ok(())
     }
 
-    /// Waits until a delayed partition is due or a new one is added.
+    /// Resumes fetching a partition that has stopped waiting. If it was added to this fetcher again meanwhile, in a
+    /// newer leader epoch, the newer fetch state stays.
+    fn unblock(&mut self, fetch_state: PartitionFetchState, is_applied: bool) {
+        if !self.fetch_states.contains_key(&fetch_state.key()) {
+            self.reschedule(fetch_state, is_applied);
+        }
+    }
+
+    /// Waits until a partition is added, due or no longer blocked.
     async fn wait_for_work(&mut self, resume_at: Option<Instant>) -> Result<(), FetchError> {
         let until = resume_at.unwrap_or_else(|| Instant::now() + self.config.backoff);
-        if let Ok(Some(partition)) = tokio::time::timeout_at(until, self.added.recv()).await {
-            self.add(partition);
+        tokio::select! {
+            biased;
+            Some(Ok((fetch_state, is_applied))) = self.blocked.join_next() => self.unblock(fetch_state, is_applied),
+            added = tokio::time::timeout_at(until, self.added.recv()) => {
+                if let Ok(Some(partition)) = added {
+                    self.add(partition);
+                }
+            }
         }
         Ok(())
     }
@@ -295,20 +311,22 @@ impl Fetcher {
 
     /// Returns a connection to the leader's current address. Reconnecting starts a new fetch session.
     async fn connected(&mut self) -> Result<Arc<Client>, FetchError> {
-        let address = {
-            let metadata = self.metadata.borrow();
-            let endpoint = metadata.image.endpoint(self.source, &self.config.listener);
-            endpoint.map(|endpoint| (endpoint.host.clone(), endpoint.port)).ok_or(FetchError::NoListener)?
-        };
+        let address = self.address().ok_or(FetchError::NoListener)?;
         if let Some(client) = self.connection.get(&address) {
             return Ok(client);
         }
 
-        let client_id = format!("replica-fetcher-{}", self.me);
+        let client_id = client_id(self.me);
         let client =
             self.connection.get_or_connect(&self.connector, self.source, address, &client_id).await?;
         self.begin_session();
         Ok(client)
+    }
+
+    fn address(&self) -> Option<(String, u16)> {
+        let metadata = self.metadata.borrow();
+        let endpoint = metadata.image.endpoint(self.source, &self.config.listener)?;
+        Some((endpoint.host.clone(), endpoint.port))
     }
 
     fn request(&mut self, wait: Duration) -> FetchRequest {
@@ -383,6 +401,9 @@ impl Fetcher {
         if !fetch_state.follows() {
             return self.session.forget(key);
         }
+        if fetch_state.needs_epochs() {
+            return self.look_up_epochs(fetch_state);
+        }
         let paused_until = if is_applied {
             fetch_state.backoff.reset();
             fetch_state.throttled_until(&self.throttles.follower, now)
@@ -398,4 +419,19 @@ impl Fetcher {
             self.want(key);
         }
     }
+
+    /// Sets a partition aside until the leader has reported the epochs of its compacted records.
+    fn look_up_epochs(&mut self, mut fetch_state: PartitionFetchState) {
+        self.session.forget(fetch_state.key());
+        self.busy_until = Instant::now() + BUSY;
+        let (connection, address) = (Arc::clone(&self.query_connection), self.address());
+        self.blocked.spawn(async move {
+            let is_found = fetch_state.look_up_epochs(&mut *connection.lock().await, address).await;
+            (fetch_state, is_found)
+        });
+    }
+}
+
+fn client_id(me: BrokerId) -> String {
+    format!("replica-fetcher-{me}")
 }

@@ -1,18 +1,19 @@
-//! Asks a leader for its offsets, where no Fetch response has them: after an error, or for a replica that does not
-//! fetch.
+//! Asks a leader for its offsets, where no Fetch response has them: after an error, in the gaps of a compacted log, or
+//! for a replica that does not fetch.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest, TopicName};
 use metadata::controller::LogEnd;
-use wire::client::{CallError, Client};
+use wire::client::{CallError, Client, ConnectError};
 use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -45,7 +46,19 @@ pub(super) struct Comparison {
     pub(super) committed: Option<Offset>,
 }
 
-/// Queries one partition on its leader. Each method returns `None` if its request fails.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum QueryError {
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the leader did not answer")]
+    NoAnswer,
+    #[error("the leader refused: {0}")]
+    Refused(ResponseError),
+}
+
+/// Queries one partition on its leader. `None` means that a request has failed.
 #[derive(Debug)]
 pub(super) struct LeaderOffsets {
     pub(super) client: Arc<Client>,
@@ -65,10 +78,16 @@ impl LeaderOffsets {
 
     /// Compares the leader's end offset of `epoch` with `end`. An epoch that its log lacks is `Less`.
     pub(super) async fn compare_end(&self, epoch: LeaderEpoch, end: Offset) -> Option<Ordering> {
-        let query = EpochQuery { partition: &self.partition, current_epoch: self.epoch, epoch };
-        let ends = tokio::time::timeout(RESPONSE_TIMEOUT, epoch_ends(&self.client, &[query])).await;
-        let found = ends.ok()?.ok()?.remove(&self.partition)?;
+        let found = self.end_of(epoch).await.ok()?;
         Some(if found.epoch == epoch { found.offset.cmp(&end) } else { Ordering::Less })
+    }
+
+    /// The end of `epoch`, or of the leader's last epoch before it.
+    pub(super) async fn end_of(&self, epoch: LeaderEpoch) -> Result<LogEnd, QueryError> {
+        let query = EpochQuery { partition: &self.partition, current_epoch: self.epoch, epoch };
+        let answers = tokio::time::timeout(RESPONSE_TIMEOUT, epoch_answers(&self.client, &[query])).await;
+        let answer = answers.map_err(|_| QueryError::NoAnswer)??.remove(&self.partition);
+        answer.ok_or(QueryError::NoAnswer)?.map_err(QueryError::Refused)
     }
 
     async fn list(&self, listed: Listed) -> Option<Offset> {
@@ -119,6 +138,17 @@ pub(super) async fn epoch_ends(
     leader: &Client,
     queries: &[EpochQuery<'_>],
 ) -> Result<BTreeMap<TopicPartition, LogEnd>, CallError> {
+    let answers = epoch_answers(leader, queries).await?;
+    Ok(answers.into_iter().filter_map(|(name, answer)| Some((name, answer.ok()?))).collect())
+}
+
+async fn epoch_answers(
+    leader: &Client,
+    queries: &[EpochQuery<'_>],
+) -> Result<BTreeMap<TopicPartition, Result<LogEnd, ResponseError>>, CallError> {
+    if queries.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let requested = queries.iter().map(|query| {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(query.partition.partition)
@@ -131,14 +161,15 @@ pub(super) async fn epoch_ends(
     });
     let request = OffsetForLeaderEpochRequest::default().with_topics(topics.collect());
 
-    let mut ends = BTreeMap::new();
+    let mut answers = BTreeMap::new();
     for topic in leader.call(request).await?.topics {
-        for found in topic.partitions.iter().filter(|found| found.error_code == 0) {
+        for found in &topic.partitions {
             let end = LogEnd { epoch: LeaderEpoch(found.leader_epoch), offset: Offset(found.end_offset) };
-            ends.insert(TopicPartition::new(topic.topic.as_str(), found.partition), end);
+            let answer = ResponseError::try_from_code(found.error_code).map_or(Ok(end), Err);
+            answers.insert(TopicPartition::new(topic.topic.as_str(), found.partition), answer);
         }
     }
-    Ok(ends)
+    Ok(answers)
 }
 
 fn by_topic<'a, T>(

@@ -13,6 +13,7 @@ mod fetcher_memory;
 mod fetchers;
 mod isr;
 mod isr_changer;
+mod leader_epochs;
 mod leader_offsets;
 mod manager;
 mod partition;

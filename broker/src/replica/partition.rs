@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use bytes::Bytes;
 use metadata::controller::LogEnd;
 use parking_lot::{Mutex, MutexGuard};
-use storage::{LogConfig, PartitionError, PartitionLog};
+use storage::{EpochGap, LogConfig, PartitionError, PartitionLog};
 use tiered::Restart;
 use tokio::sync::{RwLock, mpsc};
 use tokio::time::Instant;
@@ -281,6 +281,7 @@ impl Partition {
         &self,
         from: Following,
         batches: Bytes,
+        gaps: Vec<EpochGap>,
         committed: Offset,
         leader_start: Offset,
     ) -> Result<(), ReplicaError> {
@@ -289,8 +290,8 @@ impl Partition {
         self.log.truncate_incomparable(leader_start, from.epoch).await?;
         let appended = match (batches.is_empty(), self.uses_reserve.load(Ordering::Relaxed)) {
             (true, _) => Ok(()),
-            (false, true) => self.log.append_follower_from_reserve(batches, from.epoch).await.map(drop),
-            (false, false) => self.log.append_follower(batches, from.epoch).await.map(drop),
+            (false, true) => self.log.append_fetched_from_reserve(batches, gaps, from.epoch).await.map(drop),
+            (false, false) => self.log.append_fetched(batches, gaps, from.epoch).await.map(drop),
         };
         // Apply the leader's high watermark and log start offset even if the append failed for lack of space, because
         // advancing these offsets lets old segments be deleted.

@@ -24,8 +24,9 @@ pub use directory::{
 };
 pub use file::FileError;
 pub use log::{
-    AbortedTransaction, AppendError, Appended, Damage, FILES_PER_SEGMENT, History, Incoming, LocalSegment,
-    LogConfig, Origin, PendingDeletions, Producer, Restored, SendError, Slice, TimedOffset, Truncated,
+    AbortedTransaction, AppendError, Appended, Damage, EpochGap, FILES_PER_SEGMENT, History, Incoming,
+    LocalSegment, LogConfig, Origin, PendingDeletions, Producer, Restored, SendError, Slice, TimedOffset,
+    Truncated,
 };
 pub use manager::{
     CreateError, LogIdentity, LogManager, LogUsage, OldestSegment, Pace, Placement, Released, RelocateError,

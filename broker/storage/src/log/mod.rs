@@ -9,6 +9,7 @@ mod compaction;
 mod config;
 mod copy;
 pub mod defaults;
+mod epoch_gaps;
 mod epochs;
 mod identity;
 pub(crate) mod io;
@@ -29,6 +30,7 @@ pub(crate) use compaction::{
     Reclamation, ReclamationPolicy, Split, SplitBudget, Step, StepRoom, Steps, TombstoneHold, Trial,
 };
 pub use config::{ConfigError, LogConfig};
+pub use epoch_gaps::EpochGap;
 pub(crate) use identity::Identity;
 pub(crate) use names::ROLLED;
 pub(crate) use names::{PARTITION_METADATA, is_log_file, with_unique_suffix};

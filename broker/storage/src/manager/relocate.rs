@@ -369,10 +369,11 @@ impl Relocation {
                 copy,
                 BatchHeader::parse(&batches).map_or(from, |first| first.base_offset.min(from)),
             )?;
+            let gaps = copy.reader().epoch_gaps_in(source.reader(), &batches);
             copy.with(copy.log().as_mut(), Access::Append, |log| {
                 log.expire_producers_if_doubled(&mut unexpired_count, now_ms());
                 // Skip the leader epoch check, since the source log has already accepted these batches.
-                log.append_follower(batches.clone(), LeaderEpoch(i32::MAX), now_ms())
+                log.append_fetched(batches.clone(), &gaps, LeaderEpoch(i32::MAX), now_ms())
             })?;
 
             // The copy remembers every transaction that ends above its high watermark.
@@ -496,8 +497,8 @@ fn agree(source: &Partition, copy: &Partition) -> Result<Offset, PartitionError>
 }
 
 /// Returns the offset at which the future log `copy` diverges from the source `log`, by comparing where the copy's
-/// latest leader epoch ends in each. Epoch start offsets can differ without divergence: if compaction removed an
-/// epoch's first records, the copy sees the epoch start at its first surviving record.
+/// latest leader epoch ends in each. Epoch start offsets can differ without divergence: a copy that an earlier
+/// release began has each epoch start at its first batch that compaction has left.
 fn divergence(copy: &LogReader, log: &LogReader) -> Offset {
     let end = copy.end_offset().min(log.end_offset());
     match copy.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch)) {

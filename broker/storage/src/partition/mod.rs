@@ -43,7 +43,7 @@ pub use transfer::{Piece, Transfer};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory};
 use crate::log::{
-    AbortedTransaction, Appended, Incoming, Log, LogConfig, LogReader, Origin, Producer, ReadError,
+    AbortedTransaction, Appended, EpochGap, Incoming, Log, LogConfig, LogReader, Origin, Producer, ReadError,
     TimedOffset,
 };
 
@@ -274,7 +274,28 @@ impl PartitionLog {
         batches: Bytes,
         epoch: LeaderEpoch,
     ) -> Result<Appended, PartitionError> {
-        self.write(Access::Append, move |log| log.append_follower(batches.clone(), epoch, now_ms())).await
+        self.append_fetched(batches, Vec::new(), epoch).await
+    }
+
+    /// The gaps that compaction has left in the leader's `batches`, and in which the leader epoch changes.
+    #[must_use]
+    pub fn epoch_gaps(&self, batches: &Bytes) -> Vec<EpochGap> {
+        self.at().reader.epoch_gaps(batches)
+    }
+
+    /// Like [`append_follower`](Self::append_follower), with the leader's answers in the batches'
+    /// [`gaps`](Self::epoch_gaps).
+    ///
+    /// # Errors
+    /// As [`append_leader`](Self::append_leader).
+    pub async fn append_fetched(
+        &self,
+        batches: Bytes,
+        gaps: Vec<EpochGap>,
+        epoch: LeaderEpoch,
+    ) -> Result<Appended, PartitionError> {
+        self.write(Access::Append, move |log| log.append_fetched(batches.clone(), &gaps, epoch, now_ms()))
+            .await
     }
 
     /// Whole batches from the one that holds `from`, up to `upto` and at most `max_bytes`. With

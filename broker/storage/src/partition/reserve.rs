@@ -8,7 +8,7 @@ use super::{LogError, PartitionError, PartitionLog};
 use crate::DirectoryUnavailable;
 use crate::clock::now_ms;
 use crate::directory::{Access, ReserveUse, State};
-use crate::log::{Appended, Incoming, Log, Origin};
+use crate::log::{Appended, EpochGap, Incoming, Log, Origin};
 
 impl PartitionLog {
     /// Whether the log's directory is saturated (out of disk space).
@@ -41,6 +41,20 @@ impl PartitionLog {
         batches: Bytes,
         epoch: LeaderEpoch,
     ) -> Result<Appended, PartitionError> {
+        self.append_fetched_from_reserve(batches, Vec::new(), epoch).await
+    }
+
+    /// Like [`append_fetched`](Self::append_fetched), but if the log directory is full, the append may use the
+    /// directory's reserved space.
+    ///
+    /// # Errors
+    /// As [`append_follower_from_reserve`](Self::append_follower_from_reserve).
+    pub async fn append_fetched_from_reserve(
+        &self,
+        batches: Bytes,
+        gaps: Vec<EpochGap>,
+        epoch: LeaderEpoch,
+    ) -> Result<Appended, PartitionError> {
         let are_markers =
             || Batches::new(batches.clone()).flatten().all(|batch| batch.header.attributes.is_control());
         let purpose = if self.0.name.topic.is_internal() || are_markers() {
@@ -49,7 +63,7 @@ impl PartitionLog {
             ReserveUse::CatchUp
         };
         let access = Access::Reserve(purpose);
-        self.write(access, move |log| log.append_follower(batches.clone(), epoch, now_ms())).await
+        self.write(access, move |log| log.append_fetched(batches.clone(), &gaps, epoch, now_ms())).await
     }
 }
 

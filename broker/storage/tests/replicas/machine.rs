@@ -36,6 +36,10 @@ pub(crate) struct Machine {
     pub(crate) elapsed_ms: AtomicI64,
     /// Whether no change reaches the disks, as after a crash.
     pub(crate) is_dead: AtomicBool,
+    /// Whether the machine dies just after its next write to a segment.
+    pub(crate) dies_after_append: AtomicBool,
+    /// Whether the disks have no room for a new file.
+    pub(crate) is_disk_full: AtomicBool,
     pub(crate) is_store_full: AtomicBool,
     /// The inodes of the segment files that have unsynced writes.
     pub(crate) unsynced: Mutex<HashSet<u64>>,
@@ -87,8 +91,10 @@ impl Environment for Machine {
             {
                 return Err(Errno::NOSPC.into());
             }
+            Change::Create if self.is_disk_full.load(Ordering::Relaxed) => return Err(Errno::NOSPC.into()),
             Change::Write { file, .. } if path.extension().is_some_and(|extension| extension == "log") => {
                 self.unsynced.lock().insert(fstat(file)?.st_ino);
+                self.is_dead.store(self.dies_after_append.swap(false, Ordering::Relaxed), Ordering::Relaxed);
             }
             Change::Sync(file) => drop(self.unsynced.lock().remove(&fstat(file)?.st_ino)),
             _ => {}

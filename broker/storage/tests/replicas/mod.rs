@@ -1,6 +1,7 @@
 //! Short histories of one or two replicas, in which damage, repair, compaction and moves meet.
 
 mod compaction;
+mod epochs;
 mod machine;
 mod moves;
 mod repair;

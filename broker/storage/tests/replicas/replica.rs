@@ -94,17 +94,30 @@ impl Replica {
     pub(crate) fn copy(&self) -> Self {
         let mut copy = Self::of_topic(&self.machine, self.log.topic_id(), self.log.config().unwrap());
         copy.epoch = self.epoch;
+        if self.log.start_offset() > Offset(0) {
+            ready(copy.log.truncate_fully_and_start_at(self.log.start_offset())).unwrap();
+        }
         copy.follow(self);
         copy
     }
 
     pub(crate) fn follow(&self, leader: &Self) {
-        let end = leader.log.end_offset();
-        while self.log.end_offset() < end {
-            let batches = ready(leader.log.read(self.log.end_offset(), 1, end, true)).unwrap().into_bytes();
-            ready(self.log.append_follower(batches, leader.epoch)).unwrap();
+        while self.log.end_offset() < leader.log.end_offset() {
+            self.fetch_batch(leader).unwrap();
         }
         self.log.set_high_watermark(leader.log.high_watermark());
+    }
+
+    pub(crate) fn fetch_batch(&self, leader: &Self) -> Result<(), PartitionError> {
+        let read = leader.log.read(self.log.end_offset(), 1, leader.log.end_offset(), true);
+        let batches = ready(read).unwrap().into_bytes();
+        let mut gaps = self.log.epoch_gaps(&batches);
+        for gap in &mut gaps {
+            while let Some(epoch) = gap.query() {
+                gap.answer(leader.log.end_offset_for_epoch(epoch));
+            }
+        }
+        ready(self.log.append_fetched(batches, gaps, leader.epoch)).map(drop)
     }
 
     /// Appends and commits a batch. Returns its first offset.

@@ -12,7 +12,6 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::incoming::Incoming;
 use super::{filler, validate};
 use crate::FileError;
-use crate::log::Log;
 use crate::log::read::tail_cache::Append;
 use crate::log::segment::records::marker;
 use crate::log::segment::tail::fits_index;
@@ -20,6 +19,7 @@ use crate::log::segment::transaction_index::AbortedTransaction;
 use crate::log::state::origin::Origin;
 use crate::log::state::producers::{Changes, Ended, ProducerError};
 use crate::log::state::transactions::Transactions;
+use crate::log::{EpochGap, Log};
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,7 +160,7 @@ impl Log {
             next_offset = batch.header.next_offset();
         }
 
-        self.append(&batches, incoming.held_bytes, origin, now_ms)?;
+        self.append(&batches, &[], incoming.held_bytes, origin, now_ms)?;
         Ok(Appended {
             first_offset: end_offset,
             last_offset: next_offset.plus(-1),
@@ -178,7 +178,18 @@ impl Log {
     /// later one is appended.
     pub fn append_follower(
         &mut self,
+        batches: Bytes,
+        epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> Result<Appended, AppendError> {
+        self.append_fetched(batches, &[], epoch, now_ms)
+    }
+
+    /// Like [`append_follower`](Self::append_follower), with the leader's epochs in the `gaps` between the batches.
+    pub(crate) fn append_fetched(
+        &mut self,
         mut batches: Bytes,
+        gaps: &[EpochGap],
         epoch: LeaderEpoch,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
@@ -236,7 +247,7 @@ impl Log {
             let base_offset = first.header.base_offset;
             let near = rest.partition_point(|batch| fits_index(base_offset, batch.header.last_offset()));
             let (together, later) = rest.split_at(near.max(1));
-            self.append(together, 0, Origin::Replication, now_ms)?;
+            self.append(together, gaps, 0, Origin::Replication, now_ms)?;
             rest = later;
         }
 
@@ -256,6 +267,7 @@ impl Log {
     fn append(
         &mut self,
         batches: &[Batch],
+        gaps: &[EpochGap],
         held_bytes: usize,
         origin: Origin,
         now_ms: i64,
@@ -264,7 +276,11 @@ impl Log {
         let staged = self.stage(batches, origin)?;
         self.try_sync_topic_id()?;
         let size_bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
-        let active_offset = self.shared.read().active.base_offset;
+        // A roll can move the log's end across a gap.
+        let (active_offset, end_offset) = {
+            let view = self.shared.read();
+            (view.active.base_offset, view.end_offset)
+        };
         if !fits_index(active_offset, last.header.last_offset()) {
             self.allow_gaps_until(first.header.base_offset)?;
             self.roll_at(first.header.base_offset, now_ms)?;
@@ -276,6 +292,7 @@ impl Log {
         } else {
             self.shared.read().tail_cache.budget_for(size_bytes)
         };
+        self.save_epochs_ahead(batches, end_offset, gaps)?;
         let size_bytes = self.write(batches, &staged.aborted)?;
         let tail_cache = budget.and_then(|budget| Append::new(batches, held_bytes, budget));
 
@@ -290,9 +307,7 @@ impl Log {
         // end.
         view.active.publish(size_bytes);
         view.transactions = staged.transactions;
-        for batch in batches {
-            self.epochs_changed |= view.epochs.begin(batch.header.leader_epoch, batch.header.base_offset);
-        }
+        self.epochs_changed |= view.epochs.begin_all(batches, end_offset, gaps);
         view.fresh.appended(first.header.base_offset, Instant::now());
         view.end_offset = last.header.next_offset();
         tail_cache.into_iter().for_each(|append| view.tail_cache.push(append));

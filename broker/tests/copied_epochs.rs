@@ -1,0 +1,80 @@
+//! A leader that has copied a compacted log must know where each epoch ends, although their first records are gone.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{Cluster, until};
+use crate::librdkafka;
+
+const TOPIC: (i8, &str) = (2, "t");
+/// Broker 1 is the controller, and gets the new replica.
+const NEW: i32 = 1;
+const ABSENT: i32 = 2;
+const ORIGINAL: i32 = 3;
+
+async fn write(cluster: &Cluster, key: &str, value: &str, count: usize) {
+    let records = vec![(key.to_owned(), value.to_owned()); count];
+    librdkafka::produce(cluster.address(NEW), "t", &[], records).await;
+}
+
+async fn until_led_by(cluster: &Cluster, id: i32) {
+    cluster.until_partition(&format!("broker {id} leads"), "t", |it| it.leader_id.0 == id).await;
+}
+
+async fn table(cluster: &Cluster) -> BTreeMap<String, String> {
+    let records = librdkafka::consume(cluster.address(NEW), "t", 0).await;
+    records.into_iter().map(|record| (record.key, String::from_utf8(record.value).unwrap())).collect()
+}
+
+/// Lets the original replica lead alone in a new epoch, in which it writes records that later ones supersede.
+async fn write_obsolete_epoch(cluster: &mut Cluster) {
+    cluster.start_member(ORIGINAL).await;
+    until_led_by(cluster, ORIGINAL).await;
+    // Compaction would keep the last batch of an idempotent producer.
+    for _ in 0..3 {
+        cluster.produce_until_accepted("t", "other", 1).await;
+    }
+}
+
+async fn compact(cluster: &Cluster) {
+    cluster.configure(TOPIC, "segment.ms", "1").await;
+    cluster.configure(TOPIC, "min.cleanable.dirty.ratio", "0").await;
+    cluster.configure(TOPIC, "min.compaction.lag.ms", "0").await;
+    until("the obsolete records are gone", async || {
+        write(cluster, "other", "last", 1).await;
+        let records = librdkafka::consume(cluster.address(NEW), "t", 0).await;
+        records.iter().all(|record| record.key != "other" || record.value == b"last")
+    })
+    .await;
+    cluster.configure(TOPIC, "min.compaction.lag.ms", "3600000").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate() {
+    let mut cluster = Cluster::start_with(3, |_| vec![("log.cleaner.backoff.ms", "100".to_owned())]).await;
+    cluster.create_topic_on("t", &[ABSENT, ORIGINAL]).await;
+    cluster.configure(TOPIC, "min.compaction.lag.ms", "3600000").await;
+    cluster.configure(TOPIC, "cleanup.policy", "compact").await;
+    cluster.configure(TOPIC, "unclean.leader.election.enable", "true").await;
+    write(&cluster, "key", "committed", 1).await;
+
+    cluster.stop_member(ORIGINAL).await;
+    write(&cluster, "key", "diverged", 2).await;
+    cluster.stop_member(ABSENT).await;
+    write_obsolete_epoch(&mut cluster).await;
+    cluster.stop_member(ORIGINAL).await;
+    write_obsolete_epoch(&mut cluster).await;
+    compact(&cluster).await;
+
+    cluster.plimsoll(NEW, &["partition", "move", "--yes", "--replicas=1,2,3", "t-0"]).await.unwrap();
+    cluster.until_partition("the new replica is in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.stop_member(ORIGINAL).await;
+    until_led_by(&cluster, NEW).await;
+    let committed = table(&cluster).await;
+    assert_eq!(committed["key"], "committed");
+
+    cluster.start_member(ABSENT).await;
+    cluster.reassign("t", &[ABSENT]).await;
+    until_led_by(&cluster, ABSENT).await;
+    assert_eq!(table(&cluster).await, committed);
+    cluster.stop().await;
+}
