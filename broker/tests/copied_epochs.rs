@@ -48,8 +48,8 @@ async fn compact(cluster: &Cluster) {
     cluster.configure(TOPIC, "min.compaction.lag.ms", "3600000").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate() {
+/// A cluster whose only running replica has compacted away the epochs in which the absent one has diverged.
+async fn with_compacted_epochs() -> Cluster {
     let mut cluster = Cluster::start_with(3, |_| vec![("log.cleaner.backoff.ms", "100".to_owned())]).await;
     cluster.create_topic_on("t", &[ABSENT, ORIGINAL]).await;
     cluster.configure(TOPIC, "min.compaction.lag.ms", "3600000").await;
@@ -64,7 +64,11 @@ async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate
     cluster.stop_member(ORIGINAL).await;
     write_obsolete_epoch(&mut cluster).await;
     compact(&cluster).await;
+    cluster
+}
 
+/// Adds the new replica, lets it lead the absent one, and checks that their values agree afterwards.
+async fn check_copy(mut cluster: Cluster) {
     cluster.plimsoll(NEW, &["partition", "move", "--yes", "--replicas=1,2,3", "t-0"]).await.unwrap();
     cluster.until_partition("the new replica is in sync", "t", |it| it.isr_nodes.len() == 2).await;
     cluster.stop_member(ORIGINAL).await;
@@ -77,4 +81,19 @@ async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate
     until_led_by(&cluster, ABSENT).await;
     assert_eq!(table(&cluster).await, committed);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate() {
+    check_copy(with_compacted_epochs().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_copies_the_epochs_from_a_leader_that_accepts_one_connection() {
+    let mut cluster = with_compacted_epochs().await;
+    cluster.stop_member(ORIGINAL).await;
+    cluster.member(ORIGINAL).set("max.connections.per.ip", "1".to_owned());
+    cluster.start_member(ORIGINAL).await;
+    until_led_by(&cluster, ORIGINAL).await;
+    check_copy(cluster).await;
 }

@@ -175,9 +175,10 @@ impl PartitionFetchState {
         &mut self,
         connection: &mut QueryConnection,
         address: Option<(String, u16)>,
+        fetching: Option<Arc<Client>>,
     ) -> bool {
         let asked = match address {
-            Some(address) if self.follows() => self.ask_for_epochs(connection, address).await,
+            Some(address) if self.follows() => self.ask_for_epochs(connection, address, fetching).await,
             _ => Ok(()),
         };
         self.epochs.forget_gaps();
@@ -192,8 +193,9 @@ impl PartitionFetchState {
         &mut self,
         connection: &mut QueryConnection,
         address: (String, u16),
+        fetching: Option<Arc<Client>>,
     ) -> Result<(), QueryError> {
-        let leader = self.leader_offsets(&connection.client(address).await?);
+        let leader = self.leader_offsets(&connection.client(address, fetching).await?);
         self.epochs.ask(&leader).await
     }
 

@@ -191,8 +191,12 @@ impl Fetcher {
         }
     }
 
-    /// Removes the partitions that no longer follow this fetcher's leader.
+    /// Removes the partitions that no longer follow this fetcher's leader, and closes an idle query connection, which
+    /// counts against the leader's limits.
     fn sweep(&mut self) {
+        if let Ok(mut connection) = self.query_connection.try_lock() {
+            connection.close();
+        }
         let session = &mut self.session;
         self.fetch_states.retain(|key, fetch_state| {
             let follows = fetch_state.follows();
@@ -425,8 +429,9 @@ impl Fetcher {
         self.session.forget(fetch_state.key());
         self.busy_until = Instant::now() + BUSY;
         let (connection, address) = (Arc::clone(&self.query_connection), self.address());
+        let fetching = address.as_ref().and_then(|address| self.connection.get(address));
         self.blocked.spawn(async move {
-            let is_found = fetch_state.look_up_epochs(&mut *connection.lock().await, address).await;
+            let is_found = fetch_state.look_up_epochs(&mut *connection.lock().await, address, fetching).await;
             (fetch_state, is_found)
         });
     }

@@ -2,16 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use storage::{EpochGap, PartitionLog};
+use tokio::time::Instant;
 use wire::client::{Client, ConnectError};
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::leader_offsets::{LeaderOffsets, QueryError};
 use crate::lifecycle::BrokerConnection;
 use crate::network::Connector;
+
+/// A leader at its connection limit may not answer at all, so not every lookup tries to connect.
+const CONNECT_BACKOFF: Duration = Duration::from_secs(60);
 
 /// What a follower has found out about its leader's epochs since its last append.
 #[derive(Debug, Default)]
@@ -72,15 +77,41 @@ pub(super) struct QueryConnection {
     leader: BrokerId,
     client_id: String,
     connection: BrokerConnection,
+    connect_at: Instant,
 }
 
 impl QueryConnection {
     pub(super) fn new(connector: Connector, leader: BrokerId, client_id: String) -> Self {
-        Self { connector, leader, client_id, connection: BrokerConnection::default() }
+        Self {
+            connector,
+            leader,
+            client_id,
+            connection: BrokerConnection::default(),
+            connect_at: Instant::now(),
+        }
     }
 
-    pub(super) async fn client(&mut self, address: (String, u16)) -> Result<Arc<Client>, ConnectError> {
-        self.connection.get_or_connect(&self.connector, self.leader, address, &self.client_id).await
+    /// The second connection, or the `first` if the leader accepts no other.
+    pub(super) async fn client(
+        &mut self,
+        address: (String, u16),
+        first: Option<Arc<Client>>,
+    ) -> Result<Arc<Client>, ConnectError> {
+        if Instant::now() < self.connect_at
+            && let Some(first) = first
+        {
+            return Ok(first);
+        }
+        let second =
+            self.connection.get_or_connect(&self.connector, self.leader, address, &self.client_id).await;
+        match (second, first) {
+            (Err(error), Some(first)) => {
+                tracing::info!(leader = %self.leader, %error, "querying leader epochs on the fetch connection");
+                self.connect_at = Instant::now() + CONNECT_BACKOFF;
+                Ok(first)
+            }
+            (second, _) => second,
+        }
     }
 
     pub(super) fn close(&mut self) {
