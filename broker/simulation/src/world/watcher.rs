@@ -90,20 +90,48 @@ impl World {
                 Some(_) => {}
             }
         }
-        for (topic, partition, assignment) in view.partitions().filter(|(topic, ..)| self.may_lose(topic)) {
+        for (topic, partition, assignment) in view.partitions() {
+            if !self.may_lose(topic) {
+                if let Some(leader) = assignment.leader
+                    && self.has_lost_uncommitted(leader, topic, partition).await
+                {
+                    self.drop_damaged(leader, topic, partition, "").await;
+                }
+                continue;
+            }
             if assignment.leader.is_none() {
                 let _ = self.admin(&format!("partition elect {topic}-{partition} --unclean --yes")).await;
             }
             for node in
                 assignment.replicas.iter().filter(|node| self.is_marked_damaged(**node, topic, partition))
             {
-                let line = format!(
-                    "log-dirs --drop-damaged {topic}-{partition} --force --broker {}:{BROKER_PORT}",
-                    address(*node)
-                );
-                let _ = self.run(ADMIN, &line).await;
+                self.drop_damaged(*node, topic, partition, "--force").await;
             }
         }
+    }
+
+    async fn drop_damaged(&self, node: usize, topic: &str, partition: usize, options: &str) {
+        let broker = format!("{}:{BROKER_PORT}", address(node));
+        let line = format!("log-dirs --drop-damaged {topic}-{partition} {options} --broker {broker}");
+        let _ = self.run(ADMIN, &line).await;
+    }
+
+    /// Whether `leader` cannot repair records that no client knows as committed. It may have had their only copy, and
+    /// followers cannot pass them.
+    async fn has_lost_uncommitted(&self, leader: usize, topic: &str, partition: usize) -> bool {
+        if !self.is_marked_damaged(leader, topic, partition) {
+            return false;
+        }
+        let line = format!("log-dirs --json --broker {}:{BROKER_PORT}", address(leader));
+        let output = self.run(ADMIN, &line).await.unwrap_or_default();
+        let report: serde_json::Value = serde_json::from_str(&output).unwrap_or_default();
+        let index = self.plan.topics.iter().position(|it| it.name == topic);
+        let committed = index.map_or(0, |index| self.records.borrow().known_end((index, partition)));
+        report["damaged"].as_array().into_iter().flatten().any(|damage| {
+            damage["partition"] == format!("{topic}-{partition}")
+                && damage["state"] == "unrepairable"
+                && damage["offsets"][0].as_i64().is_some_and(|first| first >= committed)
+        })
     }
 
     fn is_marked_damaged(&self, node: usize, topic: &str, partition: usize) -> bool {
