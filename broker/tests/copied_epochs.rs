@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::AlterClientQuotasRequest;
+use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+
 use crate::cluster::{Cluster, until};
 use crate::librdkafka;
 
@@ -83,6 +86,24 @@ async fn check_copy(mut cluster: Cluster) {
     cluster.stop().await;
 }
 
+async fn allow_one_connection(cluster: &mut Cluster) {
+    cluster.stop_member(ORIGINAL).await;
+    cluster.member(ORIGINAL).set("max.connections.per.ip", "1".to_owned());
+    cluster.start_member(ORIGINAL).await;
+    until_led_by(cluster, ORIGINAL).await;
+}
+
+/// The smallest quota delays each of the new replica's queries by a second.
+async fn set_request_quota(cluster: &Cluster, percentage: f64) {
+    let entity = EntityData::default()
+        .with_entity_type("client-id".into())
+        .with_entity_name(Some(format!("replica-fetcher-{NEW}").into()));
+    let quota = OpData::default().with_key("request_percentage".into()).with_value(percentage);
+    let entry = EntryData::default().with_entity(vec![entity]).with_ops(vec![quota]);
+    let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
+    assert_eq!(cluster.client(NEW).await.call(request).await.unwrap().entries[0].error_code, 0);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate() {
     check_copy(with_compacted_epochs().await).await;
@@ -91,9 +112,37 @@ async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_copies_the_epochs_from_a_leader_that_accepts_one_connection() {
     let mut cluster = with_compacted_epochs().await;
-    cluster.stop_member(ORIGINAL).await;
-    cluster.member(ORIGINAL).set("max.connections.per.ip", "1".to_owned());
-    cluster.start_member(ORIGINAL).await;
-    until_led_by(&cluster, ORIGINAL).await;
+    allow_one_connection(&mut cluster).await;
     check_copy(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn long_other_partitions_replicate_during_a_lookup_on_the_only_connection() {
+    const OTHERS: [&str; 3] = ["u", "v", "w"];
+    let mut cluster = Cluster::start_with(3, |_| vec![("log.cleaner.backoff.ms", "100".to_owned())]).await;
+    for topic in OTHERS.into_iter().chain(["t"]) {
+        cluster.create_topic_on(topic, &[ORIGINAL]).await;
+    }
+    cluster.configure(TOPIC, "min.compaction.lag.ms", "3600000").await;
+    cluster.configure(TOPIC, "cleanup.policy", "compact").await;
+    for replicas in [[ABSENT, ORIGINAL], [ORIGINAL, ABSENT]].iter().cycle().take(100) {
+        cluster.reassign("t", replicas).await;
+        cluster.plimsoll(NEW, &["partition", "elect", "--yes", "t-0"]).await.unwrap();
+        until_led_by(&cluster, replicas[0]).await;
+        cluster.produce_until_accepted("t", "other", 1).await;
+    }
+    cluster.reassign("t", &[ORIGINAL]).await;
+    compact(&cluster).await;
+    set_request_quota(&cluster, 1e-6).await;
+    allow_one_connection(&mut cluster).await;
+
+    cluster.plimsoll(NEW, &["partition", "move", "--yes", "--replicas=3,1", "t-0"]).await.unwrap();
+    for topic in OTHERS {
+        cluster.reassign(topic, &[ORIGINAL, NEW]).await;
+    }
+    assert_eq!(cluster.partition("t", NEW).await.unwrap().isr_nodes.len(), 1, "the lookup has ended");
+    set_request_quota(&cluster, 1000.0).await;
+    cluster.until_partition("the new replica is in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.stop().await;
 }

@@ -181,12 +181,16 @@ impl PartitionFetchState {
             Some(address) if self.follows() => self.ask_for_epochs(connection, address, fetching).await,
             _ => Ok(()),
         };
-        self.epochs.forget_gaps();
         if let Err(error) = &asked {
             tracing::info!(partition = %self.partition.name(), %error, "cannot find the leader epochs of compacted records");
             connection.close();
         }
         asked.is_ok()
+    }
+
+    /// Lets the partition be fetched again, whether its lookup has succeeded or not.
+    pub(super) fn end_lookup(&mut self) {
+        self.epochs.forget_gaps();
     }
 
     async fn ask_for_epochs(

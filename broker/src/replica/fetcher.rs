@@ -103,6 +103,8 @@ pub(super) struct Fetcher {
     connection: BrokerConnection,
     /// One partition at a time uses it.
     query_connection: Arc<Mutex<QueryConnection>>,
+    /// Each lookup of epochs has a receiver. A message ends them all.
+    lookups: watch::Sender<()>,
     memory: ResponseMemory,
     /// This fetcher's share of the response memory, held while it has partitions.
     share: Option<Share>,
@@ -136,6 +138,7 @@ impl Fetcher {
             swept: Instant::now(),
             connection: BrokerConnection::default(),
             query_connection: Arc::new(Mutex::new(query_connection)),
+            lookups: watch::Sender::new(()),
             memory,
             share: None,
             blocked_directories: BlockedDirectories::default(),
@@ -164,6 +167,8 @@ impl Fetcher {
                         tracing::info!(leader = %self.source, %error, "cannot fetch from the leader; retrying");
                     }
                     self.connection.close();
+                    // The lookups may hold the only connection that the leader allows.
+                    self.lookups.send_replace(());
                     backoff.wait().await;
                     self.sweep();
                 }
@@ -245,7 +250,8 @@ impl Fetcher {
 
         let client = self.connected().await?;
 
-        let is_busy = now < self.busy_until;
+        // A lookup's queries may have to wait for this fetch, and its partition must soon be fetched again.
+        let is_busy = now < self.busy_until || self.lookups.receiver_count() > 0;
         let wait = if is_busy { BUSY_WAIT } else { self.config.wait_max };
         let wait = resume_at.map_or(wait, |until| wait.min(until.saturating_duration_since(now)));
         let request = self.request(wait);
@@ -430,8 +436,16 @@ impl Fetcher {
         self.busy_until = Instant::now() + BUSY;
         let (connection, address) = (Arc::clone(&self.query_connection), self.address());
         let fetching = address.as_ref().and_then(|address| self.connection.get(address));
+        let mut interrupted = self.lookups.subscribe();
         self.blocked.spawn(async move {
-            let is_found = fetch_state.look_up_epochs(&mut *connection.lock().await, address, fetching).await;
+            let lookup =
+                async { fetch_state.look_up_epochs(&mut *connection.lock().await, address, fetching).await };
+            let is_found = tokio::select! {
+                biased;
+                _ = interrupted.changed() => false,
+                is_found = lookup => is_found,
+            };
+            fetch_state.end_lookup();
             (fetch_state, is_found)
         });
     }
