@@ -52,6 +52,8 @@ impl ControllerFiles {
         if let Some(identity) = &self.identity
             && matches!(MetaProperties::read(directory), Ok(None))
         {
+            // An unmount since the first check also makes the file seem missing.
+            restore_directory(directory, metadata_dir.as_mut(), if_moved)?;
             identity.write(directory).map_err(io::Error::other)?;
             restored.push(directory.join("meta.properties"));
         }

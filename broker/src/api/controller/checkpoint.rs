@@ -10,18 +10,13 @@ use tokio::task::spawn_blocking;
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Updates the checkpoint file with the index of the last applied Raft entry. Runs until dropped.
-pub(super) async fn maintain(member: Arc<Member>, checkpoint: Checkpoint, directory: PathBuf) {
+pub(super) async fn maintain(member: Arc<Member>, directory: PathBuf) {
     let mut applied = member.applied_index();
     loop {
         let index = *applied.borrow_and_update();
-        let (checkpoint, directory) = (checkpoint.clone(), directory.clone());
-        let write = move |index| {
-            // Without the quorum's directory, the path may lead below the mount point of an unmounted disk.
-            directory.metadata()?;
-            checkpoint.write(index)
-        };
+        let directory = directory.clone();
         if let Some(index) = index
-            && let Ok(Err(error)) = spawn_blocking(move || write(index)).await
+            && let Ok(Err(error)) = spawn_blocking(move || Checkpoint::write_beside(&directory, index)).await
         {
             tracing::debug!(%error, "cannot write the quorum's checkpoint");
         }

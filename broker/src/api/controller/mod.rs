@@ -218,8 +218,7 @@ impl ControllerNode {
         let NodeServices { security, log_directories, addresses, static_voter, identity } = services;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
 
-        let checkpoint = Checkpoint::beside(&settings.folder);
-        options.applied_index = checkpoint.read();
+        options.applied_index = Checkpoint::beside(&settings.folder).read();
         options.stall_timeout = Some(milliseconds(config.log_dir_stall_timeout_ms));
         let is_forced = options.first_producer_id.is_some();
 
@@ -277,7 +276,7 @@ impl ControllerNode {
         let stop = CancellationToken::new();
         let files = ControllerFiles::new(settings.folder.clone(), folder, identity);
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(Arc::clone(&files), disk.clone())));
-        let maintain = checkpoint::maintain(Arc::clone(&member), checkpoint, settings.folder.clone());
+        let maintain = checkpoint::maintain(Arc::clone(&member), settings.folder.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(maintain));
         let grow = capacity::grow(Arc::clone(&member), settings.folder.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(grow));

@@ -78,10 +78,17 @@ impl LogDirectory {
         }
         drop(lock);
 
-        let metadata_files = self.metadata_files.lock();
-        if let Some(identity) = &metadata_files.identity
+        let mut metadata_files = self.metadata_files.lock();
+        let MetadataFiles { dir, identity } = &mut *metadata_files;
+        if let Some(identity) = identity
             && !MetaProperties::exists(&self.path)?
         {
+            // An unmount since the caller's check also makes the file seem missing.
+            if let Some(dir) = dir
+                && dir.displacement()? == Some(Displacement::Unmounted)
+            {
+                return Err(RestoreError::OtherFilesystem(self.path.clone()));
+            }
             identity.write(&self.path)?;
             repaired.push("meta.properties");
         }
