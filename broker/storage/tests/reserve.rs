@@ -162,6 +162,26 @@ async fn the_ballast_has_inodes_for_a_coordinators_rolls() {
     manager.stop(None).await;
 }
 
+#[tokio::test]
+async fn a_creation_that_runs_out_of_inodes_leaves_no_directory() {
+    let mut refusals = 0;
+    // Each limit ends the last creation at another of its files.
+    for inodes in 200..208 {
+        let disk = QuotaDir::builder().quota(64 * MIB).inodes(inodes).build().unwrap();
+        let manager = start(&[disk.path()]).await;
+        for number in 0.. {
+            let partition = partition(&format!("topic{number}"));
+            if let Err(error) = manager.create(&partition, Placement::Any, LogConfig::default()).await {
+                refusals += u32::from(error.to_string().contains(&format!("topic{number}-0/")));
+                assert!(!disk.path().join(partition.topic_partition.to_string()).exists(), "{error}");
+                break;
+            }
+        }
+        manager.stop(None).await;
+    }
+    assert!(refusals > 0, "no creation failed inside its directory");
+}
+
 /// The space freed by releasing the ballast file must be usable on a filesystem that reserves blocks for root,
 /// whether or not the broker runs as root.
 #[tokio::test]

@@ -383,6 +383,15 @@ pub(crate) fn create_dir(path: &Path) -> Result<(), FileError> {
     }
 }
 
+/// Undoes [`create_dir`].
+pub(crate) fn remove_empty_dir(path: &Path) -> Result<(), FileError> {
+    check_change("remove", path, Change::Metadata)
+        .and_then(|()| rustix::fs::rmdir(path))
+        .map_err(|errno| error("remove", path, errno))?;
+    account::credit(BLOCK_BYTES);
+    Ok(())
+}
+
 /// Renames a file in its directory.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), FileError> {
     let replaced_bytes = account::held_bytes(to);

@@ -1,16 +1,18 @@
 //! Creates a replica's log and chooses its directory.
 
 use std::collections::{HashMap, HashSet};
+use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use wire::ids::{DirectoryId, Offset, TopicIdPartition, TopicPartition};
+use wire::ids::{DirectoryId, Offset, TopicId, TopicIdPartition, TopicPartition};
 
 use super::directory_kind::Content;
 use super::{LogManager, checkpoints};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, PlacementGuard, ReserveUse, State};
-use crate::log::Log;
+use crate::log::{Log, io};
 use crate::{DirectoryUnavailable, FileError, LogConfig, PartitionLog};
 
 /// Where a new replica's log goes.
@@ -147,7 +149,7 @@ impl LogManager {
             // Rewrite stale checkpoints first, so that recovery cannot apply the offsets of a deleted log with the
             // same name to the new log.
             target.renew_checkpoints(|| checkpoints::offsets(&target, &logs))?;
-            Log::create(&dir, topic_id, Offset(0), config.clone(), now_ms()).map_err(FileError::from)
+            create_log(&dir, topic_id, config.clone())
         };
         let log = directory.run(access, create).await.ok_or(CreateError::Stopped)??;
 
@@ -198,4 +200,31 @@ impl LogManager {
             }
         }
     }
+}
+
+/// Creates a log, and leaves no new directory if that fails. The next attempt may choose another log directory, and
+/// nothing would delete the first one's files.
+fn create_log(dir: &Path, topic_id: TopicId, config: LogConfig) -> Result<Log, FileError> {
+    let is_new = dir.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound);
+    let created = Log::create(dir, topic_id, Offset(0), config, now_ms());
+    if is_new
+        && created.is_err()
+        && let Err(error) = remove_empty_log(dir)
+        && !io::is_not_found(&error)
+    {
+        tracing::warn!(%error, "cannot remove a log that was created in part");
+    }
+    created.map_err(FileError::from)
+}
+
+fn remove_empty_log(dir: &Path) -> Result<(), FileError> {
+    let files: Vec<_> = io::list(dir)?.iter().map(|name| dir.join(name)).collect();
+    for file in &files {
+        // An operator may have moved a log here meanwhile.
+        if file.extension() == Some("log".as_ref()) && io::size_bytes(file)? > 0 {
+            return Ok(());
+        }
+    }
+    files.iter().try_for_each(|file| io::remove(file))?;
+    io::remove_empty_dir(dir)
 }
