@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anyhow::ensure;
 
-use super::shared::{fill_every_node, start_after};
+use super::shared::{fill_every_node, pad, start_after};
 use crate::clients::workload::OpenTransactions;
 use crate::cluster::Disk;
 use crate::engine::{Run, Scenario, Session, TestContext, Tier};
@@ -50,6 +50,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         has_committed(session, COMMITS - 1)?;
         commit(session, COMMITS..2 * COMMITS)?;
         session.step("wait = 'caught-up', group = 'billing'")?;
+        pad(session, 3)?;
 
         session.until("without a reserve, a commit fails with a retriable error", |cluster| {
             // Fill the disks again before every attempt, because compaction may have freed enough space for the commit to

@@ -1,6 +1,6 @@
 //! Tests that consumers can read while every disk stays full.
 
-use super::shared::{fill_every_node, replicated_leader, start_after};
+use super::shared::{fill_every_node, pad, replicated_leader, start_after};
 use crate::engine::{Run, Scenario, TestContext, Tier};
 
 pub(super) const THREE_NODES: Scenario = Scenario {
@@ -49,6 +49,7 @@ fn run(context: &TestContext, nodes: u8) -> anyhow::Result<()> {
             start_after(session, "power-loss", leader)?;
             session.step(READ_BACK)?;
             replicated_leader(session, "ledger")?;
+            pad(session, nodes.into())?;
         }
         start_after(session, "kill", "'all'")?;
         session.step(READ_BACK)?;

@@ -25,23 +25,30 @@ pub(super) const PADDING: &str = "padding";
 /// Starts the producer of `topic`, and waits until the log directory of every running node is full. Then fills the
 /// controllers' metadata disks. Each node must have one log directory.
 pub(super) fn fill_every_node(session: &mut Session<'_>, topic: &str) -> anyhow::Result<()> {
-    let context = session.context;
     let ids =
         Vec::from_iter(session.cluster().nodes().iter().filter(|node| node.is_running()).map(|node| node.id));
-    context.create(session.cluster(), &NewTopic::new(PADDING, ids.iter().map(|id| vec![*id]).collect()))?;
+    let padding = NewTopic::new(PADDING, ids.iter().map(|id| vec![*id]).collect());
+    session.context.create(session.cluster(), &padding)?;
     session.step(&format!("do = 'start-producer', topic = '{topic}'"))?;
     // Expect all nodes but one to fill up, because with `min.insync.replicas=2` writes stop before the last is full.
     are_saturated(session, ids.len().saturating_sub(1).max(1))?;
+    pad(session, ids.len())?;
+    session.step(&format!("do = 'shrink', node = {ids:?}, directory = 'metadata'"))
+}
 
+/// Writes to the [`PADDING`] topic of [`fill_every_node`] until all its `nodes` are full. Call it again once a node has
+/// caught up after a power loss, because what it copied may need less space than what it lost.
+pub(super) fn pad(session: &mut Session<'_>, nodes: usize) -> anyhow::Result<()> {
+    let context = session.context;
     // Use a short delivery timeout. Otherwise records for the nodes that are already full would pile up in the
     // producer's buffer, and block the writes that must fill the last node.
-    let load = Load::new(PADDING, i32::try_from(ids.len())?)
+    let load = Load::new(PADDING, i32::try_from(nodes)?)
         .client("enable.idempotence", "false")
         .client("message.timeout.ms", "1000");
     let padding = context.load(session.cluster(), &load)?;
-    are_saturated(session, ids.len())?;
+    are_saturated(session, nodes)?;
     context.give_up(padding);
-    session.step(&format!("do = 'shrink', node = {ids:?}, directory = 'metadata'"))
+    Ok(())
 }
 
 pub(super) fn are_saturated(session: &mut Session<'_>, wanted: usize) -> anyhow::Result<()> {
