@@ -1,9 +1,13 @@
 //! A log moves to another directory of its broker while it is in use.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
 use crate::support::*;
 use quotafs::QuotaDir;
 use storage::{LogConfig, Origin, Placement, RelocateError, State};
-use wire::ids::{LeaderEpoch, Offset};
+use wire::ids::{LeaderEpoch, Offset, TopicIdPartition};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn appends_continue_while_a_log_moves() {
@@ -206,4 +210,51 @@ async fn of_two_logs_the_one_with_the_later_epoch_is_used() {
     assert_eq!(numbers(&manager.get(&id.topic_partition).unwrap()).await, [10, 11]);
     assert_eq!(manager.strays(|stray| stray.has_records).len(), 1);
     manager.stop(None).await;
+}
+
+/// Leaves a log of `count` records in `path`, as a crash would. Optionally, its third record is damaged.
+async fn leave_log(path: &Path, id: &TopicIdPartition, count: u64, begun_epoch: i32, is_damaged: bool) {
+    let manager = start(&[path]).await;
+    let log = manager.create(id, Placement::Any, LogConfig::default()).await.unwrap();
+    for number in 0..count {
+        log.append_leader(batch(number, 1000), LeaderEpoch(1), Origin::Client).await.unwrap();
+    }
+    log.begin_epoch(LeaderEpoch(begun_epoch)).await.unwrap();
+    manager.stop(None).await;
+    for file in path.read_dir().unwrap().map(|entry| entry.unwrap().path()) {
+        let name = file.file_name().unwrap().to_str().unwrap();
+        if name.ends_with("_cleanshutdown") || name == "recovery-point-offset-checkpoint" {
+            std::fs::remove_file(file).unwrap();
+        }
+    }
+    if is_damaged {
+        let segment = File::options().write(true).open(path.join("topic-0/00000000000000000000.log"));
+        segment.unwrap().write_all_at(&[0xa5; 100], 2500).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_log_loses_only_to_a_copy_that_has_all_its_records() {
+    let id = partition("topic");
+    // The copy's records, and the epoch that the source has begun without writing in it.
+    for (copied, begun_epoch) in [(10, 1), (10, 2), (9, 1)] {
+        for source in [0, 1] {
+            let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+            let paths = directories.each_ref().map(|directory| directory.path());
+            leave_log(paths[source], &id, 10, begun_epoch, true).await;
+            leave_log(paths[1 - source], &id, copied, 1, false).await;
+
+            let manager = start(&paths).await;
+            let log = manager.get(&id.topic_partition).unwrap();
+            let found = (log.end_offset(), log.has_holes(), manager.strays(|it| it.has_records).len());
+            if copied == 10 {
+                assert_eq!(found, (Offset(10), false, 0), "epoch {begun_epoch}, directory {source}");
+                assert_eq!(numbers(&log).await, Vec::from_iter(0..10));
+                wait_until("the source is gone", || !paths[source].join("topic-0").exists()).await;
+            } else {
+                assert_eq!(found, (Offset(10), true, 1), "directory {source}");
+            }
+            manager.stop(None).await;
+        }
+    }
 }
