@@ -1,13 +1,12 @@
 //! A log moves to another directory of its broker while it is in use.
 
-use std::fs::File;
-use std::os::unix::fs::FileExt as _;
-use std::path::Path;
-
 use crate::support::*;
 use quotafs::QuotaDir;
+use quotafs::durability::Survives;
+use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use rustix::io::Errno;
 use storage::{LogConfig, Origin, Placement, RelocateError, State};
-use wire::ids::{LeaderEpoch, Offset, TopicIdPartition};
+use wire::ids::{LeaderEpoch, Offset};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn appends_continue_while_a_log_moves() {
@@ -212,49 +211,55 @@ async fn of_two_logs_the_one_with_the_later_epoch_is_used() {
     manager.stop(None).await;
 }
 
-/// Leaves a log of `count` records in `path`, as a crash would. Optionally, its third record is damaged.
-async fn leave_log(path: &Path, id: &TopicIdPartition, count: u64, begun_epoch: i32, is_damaged: bool) {
-    let manager = start(&[path]).await;
-    let log = manager.create(id, Placement::Any, LogConfig::default()).await.unwrap();
-    for number in 0..count {
-        log.append_leader(batch(number, 1000), LeaderEpoch(1), Origin::Client).await.unwrap();
-    }
-    log.begin_epoch(LeaderEpoch(begun_epoch)).await.unwrap();
-    manager.stop(None).await;
-    for file in path.read_dir().unwrap().map(|entry| entry.unwrap().path()) {
-        let name = file.file_name().unwrap().to_str().unwrap();
-        if name.ends_with("_cleanshutdown") || name == "recovery-point-offset-checkpoint" {
-            std::fs::remove_file(file).unwrap();
+#[tokio::test]
+async fn of_two_equally_long_logs_the_trimmed_one_is_used() {
+    let id = partition("topic");
+    for starts in [[0, 3], [3, 0]] {
+        let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let paths = directories.each_ref().map(|directory| directory.path());
+        for (path, start_offset) in paths.into_iter().zip(starts) {
+            let manager = start(&[path]).await;
+            let log = manager.create(&id, Placement::Any, LogConfig::default()).await.unwrap();
+            for number in 0..5 {
+                append(&log, number, 10).await.unwrap();
+            }
+            log.set_high_watermark(Offset(5));
+            log.set_start_offset(Offset(start_offset)).await.unwrap();
+            manager.stop(None).await;
         }
-    }
-    if is_damaged {
-        let segment = File::options().write(true).open(path.join("topic-0/00000000000000000000.log"));
-        segment.unwrap().write_all_at(&[0xa5; 100], 2500).unwrap();
+        let manager = start(&paths).await;
+        assert_eq!(manager.get(&id.topic_partition).unwrap().start_offset(), Offset(3), "{starts:?}");
+        manager.stop(None).await;
     }
 }
 
-#[tokio::test]
-async fn a_damaged_log_loses_only_to_a_copy_that_has_all_its_records() {
+#[tokio::test(flavor = "multi_thread")]
+async fn either_log_is_whole_after_a_power_loss_in_the_last_step_of_a_move() {
+    let disks = [(); 2].map(|()| QuotaDir::builder().quota(64 * MIB).power_loss().build().unwrap());
+    let paths = disks.each_ref().map(|disk| disk.path());
+    let manager = start(&paths).await;
+    let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
     let id = partition("topic");
-    // The copy's records, and the epoch that the source has begun without writing in it.
-    for (copied, begun_epoch) in [(10, 1), (10, 2), (9, 1)] {
-        for source in [0, 1] {
-            let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-            let paths = directories.each_ref().map(|directory| directory.path());
-            leave_log(paths[source], &id, 10, begun_epoch, true).await;
-            leave_log(paths[1 - source], &id, copied, 1, false).await;
+    let log = manager.create(&id, Placement::Directory(from), LogConfig::default()).await.unwrap();
+    for number in 0..50 {
+        append(&log, number, 1000).await.unwrap();
+    }
+    // The source keeps its name, as it does if the power is lost before its rename is synced.
+    let rule = Rule::new("rename", Effect::Errno(ErrorNumber(Errno::IO)));
+    disks[0].faults().add(rule.on([Operation::Rename]).at("topic-0")).unwrap();
+    manager.relocate(log.topic_partition(), to).unwrap();
+    wait_until("the log is there", || log.directory() == to).await;
+    drop((manager, log));
+    for disk in &disks {
+        disk.crash(Survives::Nothing).unwrap();
+        disk.faults().clear();
+    }
 
-            let manager = start(&paths).await;
-            let log = manager.get(&id.topic_partition).unwrap();
-            let found = (log.end_offset(), log.has_holes(), manager.strays(|it| it.has_records).len());
-            if copied == 10 {
-                assert_eq!(found, (Offset(10), false, 0), "epoch {begun_epoch}, directory {source}");
-                assert_eq!(numbers(&log).await, Vec::from_iter(0..10));
-                wait_until("the source is gone", || !paths[source].join("topic-0").exists()).await;
-            } else {
-                assert_eq!(found, (Offset(10), true, 1), "directory {source}");
-            }
-            manager.stop(None).await;
-        }
+    for paths in [&paths[..1], &paths[1..], &paths[..]] {
+        let manager = start(paths).await;
+        let log = manager.get(&id.topic_partition).unwrap();
+        assert_eq!(numbers(&log).await, Vec::from_iter(0..50), "{paths:?}");
+        assert_eq!(manager.strays(|stray| stray.has_records).len(), 0);
+        manager.stop(None).await;
     }
 }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wire::ids::TopicPartition;
 
-use super::duplicates::is_better;
 use super::load::Unopened;
 use super::scrubber::Scrubbing;
 use super::strays::Strays;
@@ -89,16 +88,19 @@ impl Table {
         self.read().get(partition).cloned()
     }
 
-    /// Adds the logs found in a log directory at start-up. Another directory may have the same partition, as after a
-    /// move that was interrupted in its last step. Returns the unused duplicates.
+    /// Adds the logs found in a log directory at start-up. If another directory has the same partition, as after a
+    /// move that was interrupted in its last step, the log with the later leader epoch is used, and then the longer
+    /// one. Length alone could prefer a history that the partition has left behind. The later log start offset decides a
+    /// tie, so that no deleted records return. Returns the unused duplicates.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
         let mut duplicates = Vec::new();
+        let rank = |log: &PartitionLog| (log.latest_epoch(), log.end_offset(), log.start_offset());
         for log in logs {
             let name = log.topic_partition().clone();
             let other = table.remove(&name);
             let (used, double) = match other {
-                Some(other) if !is_better(&log, &other) => (other, Some(log)),
+                Some(other) if rank(&other) >= rank(&log) => (other, Some(log)),
                 other => (log, other),
             };
             table.insert(name, used);

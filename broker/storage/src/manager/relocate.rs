@@ -281,6 +281,8 @@ impl Relocation {
         let future = self.create()?;
         let copy = future.place();
         self.copy_until(&self.log.place(), &copy, Until::Near)?;
+        // These leave little to sync while appends are blocked.
+        sync_source(&self.log.place());
         copy.flush()?;
         let mut old = None;
         self.log.relocate(|source| {
@@ -410,13 +412,14 @@ impl Relocation {
     }
 
     /// Renames the caught-up future log to its final name, and reopens it. Both log directories briefly have the
-    /// partition; after a crash, the one that is further ahead is used.
+    /// partition; after a crash, either log may be used, so both are synced first.
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let history = source.reader().history();
         copy.with(copy.log().as_mut(), Access::Append, |log| log.inherit_history(&history))?;
         debug_assert_eq!(copy.reader().end_offset(), history.end, "an incomplete copy would replace the log");
         let recovery_point = copy.flush()?;
+        sync_source(source);
         drop(copy.close());
         let dir = self.final_dir();
         if self.target.attempt(Access::Append, || Content::of(&dir))? != Content::Nothing {
@@ -451,6 +454,12 @@ impl Relocation {
         let delay = if directory.state() == State::Saturated { 0 } else { delay_ms.try_into().unwrap_or(0) };
         renamed.ok().map(|()| (to, Duration::from_millis(delay)))
     }
+}
+
+/// Syncs the records of a log that is being moved. The directory handles a failure, which need not end the move: a
+/// complete copy no longer depends on its source.
+fn sync_source(source: &Partition) {
+    let _ = source.read(LogReader::sync);
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

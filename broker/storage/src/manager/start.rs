@@ -6,7 +6,6 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use super::create::InProgress;
-use super::duplicates::is_redundant;
 use super::load::{Loaded, Unopened, load};
 use super::logs::Logs;
 use super::maintenance::MaintenanceWorker;
@@ -15,7 +14,7 @@ use super::spare::holds_logs;
 use super::{LogManager, parallel};
 use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses, link_neighbors};
 use crate::log::partition_metadata;
-use crate::{BallastFailure, DirectoryStatus, PartitionLog, StorageConfig};
+use crate::{BallastFailure, DirectoryStatus, History, PartitionLog, StorageConfig};
 
 /// Why the storage did not start. The broker shuts down with this message.
 #[derive(Debug, thiserror::Error)]
@@ -197,6 +196,17 @@ impl LogManager {
             maintenance.remove(copy.dir.clone(), Duration::ZERO);
         }
     }
+}
+
+/// Whether `double`, a second log of the same partition in another log directory, can safely be deleted in favour of
+/// `used`. It must be empty, or `used` must be undamaged and contain its last offset in the same leader epoch. A
+/// higher end offset alone proves nothing: the partition may have restarted at offset 0 while the directory of
+/// `double` was missing.
+fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
+    let History { start, end, .. } = double.history();
+    let last_epoch = double.epoch_at(end.plus(-1));
+    let is_continued = last_epoch.is_some_and(|epoch| used.history().ends_with(end, epoch));
+    double.topic_id() == used.topic_id() && (start == end || is_continued && !used.has_holes())
 }
 
 /// Disposes of `double`, a second log of the same partition as `used`. It is deleted if it has no records that `used`
