@@ -1,5 +1,7 @@
 //! A log moves to another directory of its broker while it is in use.
 
+use std::time::Duration;
+
 use crate::support::*;
 use quotafs::QuotaDir;
 use quotafs::durability::Survives;
@@ -260,6 +262,42 @@ async fn either_log_is_whole_after_a_power_loss_in_the_last_step_of_a_move() {
         let log = manager.get(&id.topic_partition).unwrap();
         assert_eq!(numbers(&log).await, Vec::from_iter(0..50), "{paths:?}");
         assert_eq!(manager.strays(|stray| stray.has_records).len(), 0);
+        manager.stop(None).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_sync_of_the_source_counts_only_if_the_move_fails() {
+    for (errno, does_move) in
+        [(Errno::IO, true), (Errno::NOSPC, true), (Errno::IO, false), (Errno::NOSPC, false)]
+    {
+        let disks = [disk(64 * MIB), disk(64 * MIB)];
+        let manager = start(&disks.each_ref().map(|disk| disk.path())).await;
+        let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
+        let id = partition("topic");
+        let log = manager.create(&id, Placement::Directory(from), LogConfig::default()).await.unwrap();
+        for number in 0..10 {
+            append(&log, number, 1000).await.unwrap();
+        }
+        let rule = Rule::new("sync", Effect::Errno(ErrorNumber(errno)));
+        disks[0].faults().add(rule.on([Operation::Fsync, Operation::Fdatasync]).at("topic-0/*.log")).unwrap();
+        if !does_move {
+            let rule = Rule::new("rename", Effect::Errno(ErrorNumber(Errno::IO)));
+            disks[1].faults().add(rule.on([Operation::Rename]).at("topic-0.*-future")).unwrap();
+        }
+
+        manager.relocate(log.topic_partition(), to).unwrap();
+        let is_over = || !manager.pace_relocation(log.topic_partition(), storage::Pace::Unlimited);
+        wait_until("the move has ended", is_over).await;
+        assert!(disks[0].faults().wait_for_hits("sync", 1, Duration::ZERO));
+        let found = (log.directory(), manager.directories()[0].state);
+        if does_move {
+            assert_eq!(found, (to, State::Online), "{errno}");
+            assert_eq!(numbers(&log).await, Vec::from_iter(0..10));
+            assert!(!disks[0].path().join("topic-0").exists());
+        } else {
+            assert_eq!(found, (from, State::Offline), "{errno}");
+        }
         manager.stop(None).await;
     }
 }
