@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use crate::support::*;
 use quotafs::QuotaDir;
-use quotafs::durability::Survives;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::{LogConfig, Origin, Placement, RelocateError, State};
@@ -236,68 +235,24 @@ async fn of_two_equally_long_logs_the_trimmed_one_is_used() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn either_log_is_whole_after_a_power_loss_in_the_last_step_of_a_move() {
-    let disks = [(); 2].map(|()| QuotaDir::builder().quota(64 * MIB).power_loss().build().unwrap());
-    let paths = disks.each_ref().map(|disk| disk.path());
-    let manager = start(&paths).await;
+async fn a_log_moves_away_from_a_disk_that_cannot_sync_it() {
+    let disks = [disk(64 * MIB), disk(64 * MIB)];
+    let manager = start(&disks.each_ref().map(|disk| disk.path())).await;
     let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
-    let id = partition("topic");
-    let log = manager.create(&id, Placement::Directory(from), LogConfig::default()).await.unwrap();
-    for number in 0..50 {
+    let log =
+        manager.create(&partition("topic"), Placement::Directory(from), LogConfig::default()).await.unwrap();
+    for number in 0..10 {
         append(&log, number, 1000).await.unwrap();
     }
-    // The source keeps its name, as it does if the power is lost before its rename is synced.
-    let rule = Rule::new("rename", Effect::Errno(ErrorNumber(Errno::IO)));
-    disks[0].faults().add(rule.on([Operation::Rename]).at("topic-0")).unwrap();
+    let rule = Rule::new("sync", Effect::Errno(ErrorNumber(Errno::IO)));
+    disks[0].faults().add(rule.on([Operation::Fsync, Operation::Fdatasync]).at("topic-0/*.log")).unwrap();
+
     manager.relocate(log.topic_partition(), to).unwrap();
-    wait_until("the log is there", || log.directory() == to).await;
-    drop((manager, log));
-    for disk in &disks {
-        disk.crash(Survives::Nothing).unwrap();
-        disk.faults().clear();
-    }
-
-    for paths in [&paths[..1], &paths[1..], &paths[..]] {
-        let manager = start(paths).await;
-        let log = manager.get(&id.topic_partition).unwrap();
-        assert_eq!(numbers(&log).await, Vec::from_iter(0..50), "{paths:?}");
-        assert_eq!(manager.strays(|stray| stray.has_records).len(), 0);
-        manager.stop(None).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_failed_sync_of_the_source_counts_only_if_the_move_fails() {
-    for (errno, does_move) in
-        [(Errno::IO, true), (Errno::NOSPC, true), (Errno::IO, false), (Errno::NOSPC, false)]
-    {
-        let disks = [disk(64 * MIB), disk(64 * MIB)];
-        let manager = start(&disks.each_ref().map(|disk| disk.path())).await;
-        let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
-        let id = partition("topic");
-        let log = manager.create(&id, Placement::Directory(from), LogConfig::default()).await.unwrap();
-        for number in 0..10 {
-            append(&log, number, 1000).await.unwrap();
-        }
-        let rule = Rule::new("sync", Effect::Errno(ErrorNumber(errno)));
-        disks[0].faults().add(rule.on([Operation::Fsync, Operation::Fdatasync]).at("topic-0/*.log")).unwrap();
-        if !does_move {
-            let rule = Rule::new("rename", Effect::Errno(ErrorNumber(Errno::IO)));
-            disks[1].faults().add(rule.on([Operation::Rename]).at("topic-0.*-future")).unwrap();
-        }
-
-        manager.relocate(log.topic_partition(), to).unwrap();
-        let is_over = || !manager.pace_relocation(log.topic_partition(), storage::Pace::Unlimited);
-        wait_until("the move has ended", is_over).await;
-        assert!(disks[0].faults().wait_for_hits("sync", 1, Duration::ZERO));
-        let found = (log.directory(), manager.directories()[0].state);
-        if does_move {
-            assert_eq!(found, (to, State::Online), "{errno}");
-            assert_eq!(numbers(&log).await, Vec::from_iter(0..10));
-            assert!(!disks[0].path().join("topic-0").exists());
-        } else {
-            assert_eq!(found, (from, State::Offline), "{errno}");
-        }
-        manager.stop(None).await;
-    }
+    let is_over = || !manager.pace_relocation(log.topic_partition(), storage::Pace::Unlimited);
+    wait_until("the move has ended", is_over).await;
+    assert_eq!((log.directory(), manager.directories()[0].state), (to, State::Online));
+    assert_eq!(numbers(&log).await, Vec::from_iter(0..10));
+    // A failed sync can drop unwritten pages, and a later one then succeeds without them.
+    assert!(!disks[0].faults().wait_for_hits("sync", 1, Duration::ZERO), "the move has synced its source");
+    manager.stop(None).await;
 }

@@ -134,7 +134,7 @@ impl LogDirectory {
     }
 
     /// Updates the state after an I/O error, and releases the ballast if the disk is full.
-    pub(crate) fn handle_error(&self, error: &FileError) {
+    pub(super) fn handle_error(&self, error: &FileError) {
         let hint = match Errno::from_io_error(&error.source) {
             Some(Errno::FBIG) => "; raise the process's file size limit (`ulimit -f`, LimitFSIZE)",
             _ => "",

@@ -22,7 +22,7 @@ use super::maintenance::MaintenanceWorker;
 use super::{LogManager, checkpoints, delete, parallel};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, State, Statuses};
-use crate::log::{LastStop, Log, LogReader, Offsets, ReadError, TombstoneHold, io};
+use crate::log::{LastStop, Log, LogReader, Offsets, TombstoneHold, io};
 use crate::partition::Partition;
 use crate::{DirectoryUnavailable, FileError, PartitionError, PartitionLog};
 pub use pace::Pace;
@@ -205,7 +205,6 @@ impl LogManager {
             dir,
             begun,
             is_renamed: Cell::new(false),
-            failed_sync: Cell::new(None),
             repair_count: Cell::new(log.place().reader().repair_count()),
             pace: self.moves.paces.register(partition, pace),
             _tombstones: log.place().reader().hold_tombstones(),
@@ -235,8 +234,6 @@ struct Relocation {
     begun: Option<LastStop>,
     /// Whether the future log's directory has been renamed to its final name.
     is_renamed: Cell<bool>,
-    /// The error of a sync of the source, which its directory has not seen.
-    failed_sync: Cell<Option<FileError>>,
     /// The source's count of repairs when the copy began.
     repair_count: Cell<u64>,
     pace: PaceGuard,
@@ -254,9 +251,6 @@ impl Relocation {
         tracing::info!(%partition, %to, "moving a log to another directory");
 
         let moved = self.copy_and_swap();
-        if moved.is_err() {
-            self.report_failed_sync();
-        }
         if matches!(moved, Err(MoveError::Stopped)) {
             // Keep the future log registered, so that shutdown closes it with the other logs.
             return;
@@ -287,8 +281,6 @@ impl Relocation {
         let future = self.create()?;
         let copy = future.place();
         self.copy_until(&self.log.place(), &copy, Until::Near)?;
-        // These leave little to sync while appends are blocked.
-        self.sync_source(&self.log.place());
         copy.flush()?;
         let mut old = None;
         self.log.relocate(|source| {
@@ -301,26 +293,6 @@ impl Relocation {
             maintenance.remove(dir, delay);
         }
         Ok(())
-    }
-
-    /// Syncs the source's records. A failure would take its directory offline and end the move, although the copy may
-    /// be the only one that reaches a disk. So it is [reported](Self::report_failed_sync) only if the source stays.
-    fn sync_source(&self, source: &Partition) {
-        let synced = source.directory.charged(Access::Administer, || source.reader().sync());
-        if let Err(ReadError::File(error)) = synced
-            && !io::is_not_found(&error)
-            && !io::lacks_descriptors(&error)
-        {
-            tracing::warn!(%error, "cannot sync a log that is being moved");
-            self.failed_sync.set(Some(error));
-        }
-    }
-
-    /// The source's next sync could succeed although records were lost.
-    fn report_failed_sync(&self) {
-        if let Some(error) = self.failed_sync.take() {
-            self.log.place().directory.handle_error(&error);
-        }
     }
 
     fn final_dir(&self) -> PathBuf {
@@ -438,14 +410,14 @@ impl Relocation {
     }
 
     /// Renames the caught-up future log to its final name, and reopens it. Both log directories briefly have the
-    /// partition; after a crash, either log may be used, so both are synced first.
+    /// partition; after a crash, the one that is further ahead is used. The source is not synced, because a failed sync
+    /// can drop records that are not copied yet.
     fn complete(&self, source: &Partition, copy: &Partition) -> Result<Arc<Partition>, MoveError> {
         let config = source.log().as_ref().map(|log| log.config().clone()).ok_or(PartitionError::Closed)?;
         let history = source.reader().history();
         copy.with(copy.log().as_mut(), Access::Append, |log| log.inherit_history(&history))?;
         debug_assert_eq!(copy.reader().end_offset(), history.end, "an incomplete copy would replace the log");
         let recovery_point = copy.flush()?;
-        self.sync_source(source);
         drop(copy.close());
         let dir = self.final_dir();
         if self.target.attempt(Access::Append, || Content::of(&dir))? != Content::Nothing {
