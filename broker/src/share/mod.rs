@@ -22,6 +22,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::ids::LeaderEpoch;
@@ -40,7 +41,14 @@ pub(crate) use session::{Member, SessionAction, ShareSessions, Shared};
 use settings::ShareSettings;
 
 /// Holds a share partition once it is loaded. The loading task holds the lock, so that other requests wait for it.
-type Slot = Arc<tokio::sync::Mutex<Option<Arc<SharePartition>>>>;
+type Slot = Arc<tokio::sync::Mutex<LastLoad>>;
+
+#[derive(Debug, Default)]
+struct LastLoad {
+    partition: Option<Arc<SharePartition>>,
+    /// When the last load failed, and why.
+    failure: Option<(Instant, ResponseError)>,
+}
 
 type Opened = Result<Arc<SharePartition>, ResponseError>;
 
@@ -116,27 +124,31 @@ impl Shares {
         group_id: &StrBytes,
         partitions: &[Shared],
     ) -> FuturesUnordered<impl Future<Output = (Shared, Opened)> + use<>> {
-        let open = |partition: &Shared| {
-            let partition = *partition;
-            let known = self.replica(partition).map(|(_, epoch)| self.opened(group_id, partition, epoch));
-            let opening = match known {
-                Ok(Some(open)) => Either::Left(ready(Ok(open))),
-                Err(error) => Either::Left(ready(Err(error))),
-                Ok(None) => {
-                    let shares = Arc::clone(self);
-                    let group_id = owned_text(group_id);
-                    let task = async move {
-                        shares.stop.run_until_cancelled(shares.open(&group_id, partition)).await
-                    };
-                    let opened = |opened: Result<Option<Opened>, _>| {
-                        opened.ok().flatten().unwrap_or(Err(ResponseError::NotLeaderOrFollower))
-                    };
-                    Either::Right(self.tasks.spawn(task).map(opened))
-                }
-            };
-            opening.map(move |opened| (partition, opened))
-        };
+        let open = |&partition: &Shared| self.open(group_id, partition).map(move |open| (partition, open));
         partitions.iter().map(open).collect()
+    }
+
+    /// Opens a share partition that this broker leads, and loads its state from the share coordinator if needed. The
+    /// load continues if the returned future is dropped.
+    pub(crate) fn open(
+        self: &Arc<Self>,
+        group_id: &StrBytes,
+        partition: Shared,
+    ) -> impl Future<Output = Opened> + use<> {
+        match self.replica(partition).map(|(_, epoch)| self.opened(group_id, partition, epoch)) {
+            Ok(Some(open)) => Either::Left(ready(Ok(open))),
+            Err(error) => Either::Left(ready(Err(error))),
+            Ok(None) => {
+                let shares = Arc::clone(self);
+                let group_id = owned_text(group_id);
+                let task =
+                    async move { shares.stop.run_until_cancelled(shares.load(&group_id, partition)).await };
+                let opened = |opened: Result<Option<Opened>, _>| {
+                    opened.ok().flatten().unwrap_or(Err(ResponseError::NotLeaderOrFollower))
+                };
+                Either::Right(self.tasks.spawn(task).map(opened))
+            }
+        }
     }
 
     fn replica(&self, (topic_id, partition): Shared) -> Result<(Arc<Partition>, LeaderEpoch), ResponseError> {
@@ -158,13 +170,12 @@ impl Shares {
     ) -> Option<Arc<SharePartition>> {
         let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
         let slot = self.slots.lock().get(&key).cloned()?;
-        let open = slot.try_lock().ok()?;
-        open.clone().filter(|found| found.is_current(epoch))
+        let last = slot.try_lock().ok()?;
+        last.partition.clone().filter(|found| found.is_current(epoch))
     }
 
-    /// Opens a share partition that this broker leads, and loads its state from the share coordinator if
-    /// needed.
-    pub(crate) async fn open(self: &Arc<Self>, group_id: &StrBytes, partition: Shared) -> Opened {
+    /// Loads a share partition, or takes the result of the load in progress.
+    async fn load(self: &Arc<Self>, group_id: &StrBytes, partition: Shared) -> Opened {
         let (replica, epoch) = self.replica(partition)?;
         let (topic_id, partition) = partition;
         let key = SharePartitionKey { group_id: owned_text(group_id), topic_id, partition };
@@ -172,15 +183,24 @@ impl Shares {
             let mut slots = self.slots.lock();
             Arc::clone(slots.entry(key.clone()).or_default())
         };
-        let mut open = slot.lock().await;
-        if let Some(found) = open.as_ref().filter(|found| found.is_current(epoch)) {
+        let asked_at = Instant::now();
+        let mut last = slot.lock().await;
+        if let Some(found) = last.partition.as_ref().filter(|found| found.is_current(epoch)) {
             return Ok(Arc::clone(found));
         }
-        let loaded = SharePartition::begin(self, key.clone(), replica, epoch).await;
+        let loaded = match last.failure {
+            // If each waiting request tried in turn, an unavailable coordinator would make the queue grow without limit.
+            Some((failed_at, error)) if failed_at >= asked_at => Err(error),
+            _ => {
+                let loaded = SharePartition::begin(self, key.clone(), replica, epoch).await;
+                last.failure = loaded.as_ref().err().map(|error| (Instant::now(), *error));
+                loaded
+            }
+        };
         match loaded {
             Ok(loaded) => {
                 let loaded = Arc::new(loaded);
-                *open = Some(Arc::clone(&loaded));
+                last.partition = Some(Arc::clone(&loaded));
                 let shares = Arc::clone(self);
                 let running = Arc::clone(&loaded);
                 self.tasks.spawn(async move {
@@ -196,7 +216,7 @@ impl Shares {
                 Ok(loaded)
             }
             Err(error) => {
-                drop(open);
+                drop(last);
                 drop(slot);
                 self.forget(&key);
                 Err(error)
@@ -212,8 +232,8 @@ impl Shares {
     ) -> Option<Arc<SharePartition>> {
         let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
         let slot = self.slots.lock().get(&key).cloned()?;
-        let open = slot.lock().await;
-        open.clone().filter(|found| !found.is_closed())
+        let last = slot.lock().await;
+        last.partition.clone().filter(|found| !found.is_closed())
     }
 
     /// Removes the cache entry for `key`, unless its share partition is open or another task holds the entry. Entries
@@ -221,7 +241,7 @@ impl Shares {
     fn forget(&self, key: &SharePartitionKey) {
         let mut slots = self.slots.lock();
         let is_used = slots.get_mut(key).is_some_and(|slot| match Arc::get_mut(slot) {
-            Some(slot) => slot.get_mut().as_ref().is_some_and(|open| !open.is_closed()),
+            Some(slot) => slot.get_mut().partition.as_ref().is_some_and(|open| !open.is_closed()),
             None => true,
         });
         if !is_used {

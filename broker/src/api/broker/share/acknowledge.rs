@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use kafka_protocol::ResponseError;
+use tokio::time::Instant;
 use wire::ids::{BrokerId, LeaderEpoch};
 use wire::messages::{
     LeaderIdAndEpoch, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
     ShareAcknowledgeTopicResponse,
 };
 
-use super::{SessionRequest, abandon, by_topic, current_leader, given, member};
+use super::{COORDINATOR_TIMEOUT, SessionRequest, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::broker::group::error_code;
 use crate::api::policy::Access;
@@ -52,6 +53,7 @@ async fn acknowledge(
         given: given(request.topics),
         forgotten: Vec::new(),
         can_renew: request.is_renew_ack,
+        deadline: Instant::now() + COORDINATOR_TIMEOUT,
     };
     if requested.epoch == 0 {
         return Err(ResponseError::InvalidShareSessionEpoch);
@@ -59,7 +61,7 @@ async fn acknowledge(
     let turn = requested.begin(broker, false)?;
     let outcomes = requested.acknowledge(broker).await;
     if let SessionAction::End(partitions) = turn {
-        abandon(broker, &requested.member, &partitions).await;
+        requested.end(broker, &partitions).await;
     }
     let topic = |topic_id| ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() };
     Ok(by_topic(outcomes, topic, |topic, partition_index, outcome| {

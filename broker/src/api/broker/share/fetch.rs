@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use wire::ids::TopicId;
 use wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
-use super::{SessionRequest, abandon, by_topic, current_leader, given, member};
+use super::{COORDINATOR_TIMEOUT, SessionRequest, by_topic, current_leader, given, member};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::api::policy::refusal::extract;
@@ -104,7 +104,7 @@ async fn fetch(
     }
 
     match turn {
-        SessionAction::End(partitions) => abandon(broker, &requested.member, &partitions).await,
+        SessionAction::End(partitions) => requested.end(broker, &partitions).await,
         SessionAction::Read { mut partitions, added } => {
             let denied = remove_denied(&requested.access, &mut partitions);
             let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };
@@ -160,6 +160,7 @@ fn requested(peer: SocketAddr, version: i16, access: Access, request: ShareFetch
         given: given(request.topics),
         forgotten: forgotten.collect(),
         can_renew: version >= WITH_RENEWAL,
+        deadline: Instant::now() + COORDINATOR_TIMEOUT,
     }
 }
 
@@ -173,7 +174,8 @@ async fn check(broker: &Broker, requested: &SessionRequest, partitions: &[Shared
             tracing::debug!(group = %requested.member.group_id, %error, "cannot read the share partition's state");
         }
     });
-    join_all(checks).await;
+    // Stale state that is missed here is fenced at its next write.
+    let _ = tokio::time::timeout_at(requested.deadline, join_all(checks)).await;
 }
 
 /// Reads until there are records or errors to return, or the deadline passes.

@@ -12,12 +12,13 @@ pub(super) mod heartbeat;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use coordinator::share::AcknowledgeType;
 use kafka_protocol::ResponseError;
 use kafka_protocol::protocol::StrBytes;
 use security::acl::Operation::Read;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use wire::ids::TopicId;
 use wire::messages::{AcknowledgementBatch, ShareTopic};
 
@@ -30,6 +31,9 @@ use acknowledgements::{GivenBatch, acknowledgements};
 
 /// The maximum length of a member id, which is the length of a UUID in text form.
 const MEMBER_ID_LENGTH_MAX: usize = 36;
+
+/// How long a request may wait for share coordinators, in all its steps together. Clients give up after 30 s by default.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A member's acknowledgements for one partition.
 struct Given {
@@ -47,6 +51,8 @@ struct SessionRequest {
     forgotten: Vec<Shared>,
     /// Whether the request can renew acquisition locks.
     can_renew: bool,
+    /// When the request stops waiting for share coordinators.
+    deadline: Instant,
 }
 
 impl SessionRequest {
@@ -66,7 +72,8 @@ impl SessionRequest {
         sessions.next(&self.member, self.peer, self.epoch, added, &self.forgotten, Instant::now())
     }
 
-    /// Applies the request's acknowledgements, and returns the result for each partition that has any.
+    /// Applies the request's acknowledgements, and returns the result for each partition that has any. Those that time
+    /// out may still take effect.
     async fn acknowledge(&self, broker: &Broker) -> Vec<(Shared, Result<(), ResponseError>)> {
         // If a partition is listed more than once, its last entry wins.
         let given: BTreeMap<_, _> = self.given.iter().map(|given| (given.partition, given)).collect();
@@ -85,9 +92,16 @@ impl SessionRequest {
                 let open = broker.shares.open(&self.member.group_id, *partition).await?;
                 open.acknowledge(&broker.shares, &self.member.member_id, &acknowledgements).await
             };
-            (*partition, outcome.await)
+            let outcome = timeout_at(self.deadline, outcome).await;
+            (*partition, outcome.unwrap_or(Err(ResponseError::CoordinatorNotAvailable)))
         });
         join_all(outcomes).await
+    }
+
+    /// Releases the records of a session that this request has ended.
+    async fn end(&self, broker: &Broker, partitions: &[Shared]) {
+        // Only a share partition that is still loading makes this wait, and it has no acquired records.
+        let _ = timeout_at(self.deadline, abandon(broker, &self.member, partitions)).await;
     }
 }
 
@@ -106,11 +120,12 @@ pub(super) fn left(broker: &Arc<Broker>, peer: SocketAddr) {
 
 /// Releases a member's acquired records in these partitions.
 async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
-    for partition in partitions {
+    let each = partitions.iter().map(async |partition| {
         if let Some(open) = broker.shares.find(&member.group_id, *partition).await {
             open.abandon(&member.member_id);
         }
-    }
+    });
+    join_all(each).await;
 }
 
 /// The value for both the leader id and the leader epoch in a partition's result. After a leadership error it is
