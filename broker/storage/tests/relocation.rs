@@ -1,5 +1,7 @@
 //! A log moves to another directory of its broker while it is in use.
 
+use std::ops::Range;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::support::*;
@@ -7,7 +9,7 @@ use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::{LogConfig, Origin, Placement, RelocateError, State};
-use wire::ids::{LeaderEpoch, Offset};
+use wire::ids::{LeaderEpoch, Offset, TopicId, TopicIdPartition};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn appends_continue_while_a_log_moves() {
@@ -255,4 +257,97 @@ async fn a_log_moves_away_from_a_disk_that_cannot_sync_it() {
     // A failed sync can drop unwritten pages, and a later one then succeeds without them.
     assert!(!disks[0].faults().wait_for_hits("sync", 1, Duration::ZERO), "the move has synced its source");
     manager.stop(None).await;
+}
+
+/// Leaves a synced log of ten records in `path`, three in a segment if `rolls`.
+async fn leave_log(path: &Path, id: &TopicIdPartition, epoch: i32, rolls: bool) {
+    let manager = start(&[path]).await;
+    let segment_bytes = if rolls { 3500 } else { LogConfig::default().segment_bytes };
+    let config = LogConfig { segment_bytes, ..LogConfig::default() };
+    let log = manager.create(id, Placement::Any, config).await.unwrap();
+    for number in 0..10 {
+        log.append_leader(batch(number, 1000), LeaderEpoch(epoch), Origin::Client).await.unwrap();
+    }
+    log.set_high_watermark(Offset(10));
+    manager.stop(None).await;
+}
+
+/// Makes the log in `path` look as if it was never synced, and a power loss has zeroed these bytes of its first segment.
+fn lose_power(path: &Path, bytes: Range<usize>) {
+    for name in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
+        std::fs::remove_file(path.join(name)).unwrap();
+    }
+    let segment = path.join("topic-0/00000000000000000000.log");
+    let mut content = std::fs::read(&segment).unwrap();
+    let end = bytes.end.min(content.len());
+    content[bytes.start..end].fill(0);
+    std::fs::write(segment, content).unwrap();
+}
+
+#[tokio::test]
+async fn a_power_loss_in_the_last_step_of_a_move_leaves_one_whole_log() {
+    let id = partition("topic");
+    for bytes in [0..512, 1024..3072, 2048..usize::MAX, 0..usize::MAX] {
+        for (source, rolls) in [(0, false), (0, true), (1, false), (1, true)] {
+            let case = format!("bytes {bytes:?} in directory {source}, rolls: {rolls}");
+            let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+            let paths = directories.each_ref().map(|directory| directory.path());
+            for path in paths {
+                leave_log(path, &id, 1, rolls).await;
+            }
+            lose_power(paths[source], bytes.clone());
+
+            for _ in 0..2 {
+                let manager = start(&paths).await;
+                let log = manager.get(&id.topic_partition).unwrap();
+                assert_eq!((log.has_holes(), manager.strays(|_| true).len()), (false, 0), "{case}");
+                assert_eq!(numbers(&log).await, Vec::from_iter(0..10), "{case}");
+                let is_gone = || paths.iter().any(|path| !path.join("topic-0").exists());
+                wait_until("the duplicate is gone", is_gone).await;
+                manager.stop(None).await;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_log_is_not_repaired_from_another_history_or_topic_or_from_a_damaged_log() {
+    let id = partition("topic");
+    let other_topic = TopicIdPartition { topic_id: TopicId::random(), ..id.clone() };
+    for (other, epoch, is_damaged) in [(&id, 0, false), (&other_topic, 1, false), (&id, 1, true)] {
+        let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let paths = directories.each_ref().map(|directory| directory.path());
+        leave_log(paths[0], &id, 1, false).await;
+        lose_power(paths[0], 1024..3072);
+        leave_log(paths[1], other, epoch, false).await;
+        if is_damaged {
+            lose_power(paths[1], 6144..7168);
+        }
+
+        let manager = start(&paths).await;
+        let log = manager.get(&id.topic_partition).unwrap();
+        let found = (log.has_holes(), manager.strays(|stray| stray.has_records).len());
+        assert_eq!(found, (true, 1), "{other:?} in epoch {epoch}");
+        manager.stop(None).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_that_opens_late_does_not_replace_the_log_in_use() {
+    let (first, second) = (tempfile::tempdir().unwrap(), disk(64 * MIB));
+    let (id, last) = (partition("topic"), partition("zzz"));
+    leave_log(first.path(), &id, 1, false).await;
+    leave_log(second.path(), &id, 2, false).await;
+    leave_log(second.path(), &last, 1, false).await;
+    let rule = Rule::new("open", Effect::Errno(ErrorNumber(Errno::NFILE)));
+    second.faults().add(rule.on([Operation::Open]).at("*-0/*.log")).unwrap();
+
+    let manager = start(&[first.path(), second.path()]).await;
+    let used = manager.get(&id.topic_partition).unwrap();
+    assert_eq!(used.latest_epoch(), Some(LeaderEpoch(1)));
+    second.faults().remove("open");
+    wait_until("all logs are open", || manager.get(&last.topic_partition).is_some()).await;
+    assert_eq!(manager.get(&id.topic_partition).unwrap().directory(), used.directory());
+    manager.stop(None).await;
+    assert!(second.path().join("topic-0").exists());
 }

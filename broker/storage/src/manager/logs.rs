@@ -65,8 +65,8 @@ impl Logs {
             // Register the log only if it was not deleted while it was being opened.
             if waiting.remove(&unopened) {
                 // If another log directory has the same partition, leave the duplicate on disk for the next start-up
-                // to resolve.
-                drop(self.current.add(vec![log]));
+                // to resolve. A replica may be using the other log.
+                self.current.write().entry(unopened.partition).or_insert(log);
             }
         }
     }

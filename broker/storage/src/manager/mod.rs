@@ -9,6 +9,7 @@ mod damage;
 mod delete;
 mod deletions;
 mod directory_kind;
+mod duplicates;
 mod file_watcher;
 mod load;
 mod logs;

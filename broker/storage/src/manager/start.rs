@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use super::create::InProgress;
+use super::duplicates::{give_up, repair_from};
 use super::load::{Loaded, Unopened, load};
 use super::logs::Logs;
 use super::maintenance::MaintenanceWorker;
@@ -14,7 +15,7 @@ use super::spare::holds_logs;
 use super::{LogManager, parallel};
 use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses, link_neighbors};
 use crate::log::partition_metadata;
-use crate::{BallastFailure, DirectoryStatus, History, PartitionLog, StorageConfig};
+use crate::{BallastFailure, DirectoryStatus, PartitionLog, StorageConfig};
 
 /// Why the storage did not start. The broker shuts down with this message.
 #[derive(Debug, thiserror::Error)]
@@ -104,12 +105,12 @@ impl LogManager {
         };
         let loaded = each(directories.iter().cloned().map(load)).await?;
 
-        let (manager, copies) = Self::assemble(&config, statuses, directories, loaded, logs_max)?;
+        let (manager, copies) = Self::assemble(&config, statuses, directories, loaded, logs_max).await?;
         copies.iter().for_each(|copy| manager.resume_or_remove(copy));
         Ok(Arc::new(manager))
     }
 
-    fn assemble(
+    async fn assemble(
         config: &Arc<StorageConfig>,
         statuses: Arc<Statuses>,
         directories: Vec<Arc<LogDirectory>>,
@@ -127,6 +128,11 @@ impl LogManager {
         for loaded in &mut loaded {
             duplicates.extend(logs.current.add(std::mem::take(&mut loaded.logs)));
             loaded.unopened.drain(..).for_each(|log| logs.unopened().add(log));
+        }
+        for double in &duplicates {
+            if let Some(used) = logs.current.get(double.topic_partition()) {
+                repair_from(double, &used).await;
+            }
         }
         for (directory, loaded) in directories.iter().zip(&mut loaded) {
             for (name, offsets) in std::mem::take(&mut loaded.vanished) {
@@ -195,34 +201,6 @@ impl LogManager {
         if let Some(maintenance) = self.maintenance(&copy.directory) {
             maintenance.remove(copy.dir.clone(), Duration::ZERO);
         }
-    }
-}
-
-/// Whether `double`, a second log of the same partition in another log directory, can safely be deleted in favour of
-/// `used`. It must be empty, or `used` must be undamaged and contain its last offset in the same leader epoch. A
-/// higher end offset alone proves nothing: the partition may have restarted at offset 0 while the directory of
-/// `double` was missing.
-fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
-    let History { start, end, .. } = double.history();
-    let last_epoch = double.epoch_at(end.plus(-1));
-    let is_continued = last_epoch.is_some_and(|epoch| used.history().ends_with(end, epoch));
-    double.topic_id() == used.topic_id() && (start == end || is_continued && !used.has_holes())
-}
-
-/// Disposes of `double`, a second log of the same partition as `used`. It is deleted if it has no records that `used`
-/// lacks, and is otherwise kept as a stray log.
-fn give_up(double: &PartitionLog, used: &PartitionLog, maintenance: &MaintenanceWorker, logs: &Logs) {
-    let place = double.place();
-    let dir = place.directory.path.join(double.topic_partition().to_string());
-    let path = dir.display();
-    if is_redundant(double, used) {
-        tracing::warn!(%path, "deleting a log that has moved to another directory");
-        drop(place.close());
-        maintenance.remove(dir, Duration::ZERO);
-    } else {
-        tracing::error!(%path, "another directory has a different log of this partition");
-        // Rename the duplicate to `-stray`. If that fails, the next start-up tries again.
-        let _ = place.directory.attempt(Access::Administer, || logs.strays.keep_open(double));
     }
 }
 

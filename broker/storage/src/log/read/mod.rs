@@ -196,6 +196,11 @@ impl LogReader {
         damage.is_some_and(|damage| !std::mem::replace(&mut damage.is_unrepairable, true))
     }
 
+    /// The offset up to which compaction may have removed batches.
+    pub(crate) fn compacted_end(&self) -> Offset {
+        self.0.read().compacted_end()
+    }
+
     /// Treats the log as compacted until the topic's configuration is known, so that offset gaps between segments are
     /// not reported as lost records.
     pub(crate) fn assume_compacted(&self) {
