@@ -50,7 +50,7 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         has_committed(session, COMMITS - 1)?;
         commit(session, COMMITS..2 * COMMITS)?;
         session.step("wait = 'caught-up', group = 'billing'")?;
-        pad(session, 3)?;
+        pad(session)?;
 
         session.until("without a reserve, a commit fails with a retriable error", |cluster| {
             // Fill the disks again before every attempt, because compaction may have freed enough space for the commit to

@@ -49,7 +49,7 @@ fn run(context: &TestContext, nodes: u8) -> anyhow::Result<()> {
             start_after(session, "power-loss", leader)?;
             session.step(READ_BACK)?;
             replicated_leader(session, "ledger")?;
-            pad(session, nodes.into())?;
+            pad(session)?;
         }
         start_after(session, "kill", "'all'")?;
         session.step(READ_BACK)?;

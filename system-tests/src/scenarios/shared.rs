@@ -32,14 +32,15 @@ pub(super) fn fill_every_node(session: &mut Session<'_>, topic: &str) -> anyhow:
     session.step(&format!("do = 'start-producer', topic = '{topic}'"))?;
     // Expect all nodes but one to fill up, because with `min.insync.replicas=2` writes stop before the last is full.
     are_saturated(session, ids.len().saturating_sub(1).max(1))?;
-    pad(session, ids.len())?;
+    pad(session)?;
     session.step(&format!("do = 'shrink', node = {ids:?}, directory = 'metadata'"))
 }
 
-/// Writes to the [`PADDING`] topic of [`fill_every_node`] until all its `nodes` are full. Call it again once a node has
+/// Writes to the [`PADDING`] topic of [`fill_every_node`] until every running node is full. Call it again once a node has
 /// caught up after a power loss, because what it copied may need less space than what it lost.
-pub(super) fn pad(session: &mut Session<'_>, nodes: usize) -> anyhow::Result<()> {
+pub(super) fn pad(session: &mut Session<'_>) -> anyhow::Result<()> {
     let context = session.context;
+    let nodes = session.cluster().nodes().iter().filter(|node| node.is_running()).count();
     // Use a short delivery timeout. Otherwise records for the nodes that are already full would pile up in the
     // producer's buffer, and block the writes that must fill the last node.
     let load = Load::new(PADDING, i32::try_from(nodes)?)
