@@ -366,6 +366,7 @@ impl Deliveries {
             RecordState::Acquired(lock) if lock.member == *member => {
                 delivery.release(&self.limits, self.has_dead_letter_queue)
             }
+            RecordState::Decided { lock, .. } if lock.member == *member => delivery.expire_decided(),
             _ => None,
         });
     }

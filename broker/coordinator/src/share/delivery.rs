@@ -105,6 +105,14 @@ impl Delivery {
         Some(Self { state, ..self.clone() })
     }
 
+    /// Ends the lock that a decided record gets back if its write fails.
+    pub(super) fn expire_decided(&self) -> Option<Self> {
+        let mut expired = self.clone();
+        let RecordState::Decided { lock, .. } = &mut expired.state else { return None };
+        lock.until = 0;
+        Some(expired)
+    }
+
     pub(super) fn batch(&self, first: i64, last: i64) -> StateBatch {
         let delivery_state = match self.state {
             RecordState::Decided { end: FinalState::Acknowledged, .. }

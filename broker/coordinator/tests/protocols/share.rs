@@ -2,7 +2,9 @@
 
 use coordinator::group::{Client, PersisterOperation, ShareHeartbeat};
 use coordinator::journal::Reply;
-use coordinator::share::{AcquireSize, Deliveries, DeliveryLimits, ShareStates, StateWrite};
+use coordinator::share::{
+    AcknowledgeType, Acknowledgement, AcquireSize, Deliveries, DeliveryLimits, ShareStates, StateWrite,
+};
 use kafka_protocol::ResponseError::{self, CoordinatorNotAvailable};
 use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse as Response};
 use kafka_protocol::protocol::StrBytes;
@@ -133,6 +135,24 @@ fn a_partition_resumes_inside_a_large_batch() {
     let acquired =
         deliveries.acquire(&"a".into(), (Offset(0), Offset(36)), &[(Offset(0), Offset(35))], size, 0);
     assert_eq!(acquired.first().map(|it| it.first), Some(Offset(0)));
+}
+
+#[test]
+fn a_failed_write_gives_no_record_back_to_a_member_that_has_left() {
+    let limits = DeliveryLimits { deliveries_max: 5, in_flight_max: 1, lock_ms: 60_000 };
+    let mut deliveries = Deliveries::new(limits, Offset(0), false, &[]);
+    let size = AcquireSize { records_max: 1, is_limit_strict: true, portion: 1 };
+    deliveries.acquire(&"a".into(), (Offset(0), Offset(1)), &[(Offset(0), Offset(0))], size, 0);
+    let accepted = Acknowledgement { first: Offset(0), last: Offset(0), verdict: AcknowledgeType::Accept };
+    deliveries.acknowledge(&"a".into(), &[accepted], Reply::channel().0, 1);
+    deliveries.take_write(1).unwrap();
+
+    deliveries.abandon(&"a".into());
+    deliveries.tick(2);
+    assert_eq!(deliveries.next(), None, "the write may still succeed");
+    deliveries.written(Err(CoordinatorNotAvailable), 3);
+    deliveries.tick(3);
+    assert_eq!(deliveries.next(), Some(Offset(0)));
 }
 
 #[test]

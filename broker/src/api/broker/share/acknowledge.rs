@@ -61,7 +61,7 @@ async fn acknowledge(
     let turn = requested.begin(broker, false)?;
     let outcomes = requested.acknowledge(broker).await;
     if let SessionAction::End(partitions) = turn {
-        requested.end(broker, &partitions).await;
+        requested.end(broker, partitions).await;
     }
     let topic = |topic_id| ShareAcknowledgeTopicResponse { topic_id, partitions: Vec::new() };
     Ok(by_topic(outcomes, topic, |topic, partition_index, outcome| {

@@ -104,7 +104,7 @@ async fn fetch(
     }
 
     match turn {
-        SessionAction::End(partitions) => requested.end(broker, &partitions).await,
+        SessionAction::End(partitions) => requested.end(broker, partitions).await,
         SessionAction::Read { mut partitions, added } => {
             let denied = remove_denied(&requested.access, &mut partitions);
             let deadline = if partitions.is_empty() && !denied.is_empty() { now } else { now + wait };

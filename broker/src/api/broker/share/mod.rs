@@ -25,7 +25,7 @@ use wire::messages::{AcknowledgementBatch, ShareTopic};
 use crate::api::broker::Broker;
 use crate::api::policy::Access;
 use crate::join::join_all;
-use crate::share::{Member, SessionAction, Shared};
+use crate::share::{Member, SessionAction, Shared, Shares};
 
 use acknowledgements::{GivenBatch, acknowledgements};
 
@@ -99,29 +99,24 @@ impl SessionRequest {
     }
 
     /// Releases the records of a session that this request has ended.
-    async fn end(&self, broker: &Broker, partitions: &[Shared]) {
-        // Only a share partition that is still loading makes this wait, and it has no acquired records.
-        let _ = timeout_at(self.deadline, abandon(broker, &self.member, partitions)).await;
+    async fn end(&self, broker: &Broker, partitions: Vec<Shared>) {
+        // The task continues after the deadline.
+        let task = tokio::spawn(abandon(Arc::clone(&broker.shares), self.member.clone(), partitions));
+        let _ = timeout_at(self.deadline, task).await;
     }
 }
 
 /// Releases the records of members whose connection has closed, so that others can acquire them at once.
 pub(super) fn left(broker: &Arc<Broker>, peer: SocketAddr) {
-    let sessions = broker.shares.sessions.left(peer);
-    if !sessions.is_empty() {
-        let broker = Arc::clone(broker);
-        tokio::spawn(async move {
-            for (member, partitions) in sessions {
-                abandon(&broker, &member, &partitions).await;
-            }
-        });
+    for (member, partitions) in broker.shares.sessions.left(peer) {
+        tokio::spawn(abandon(Arc::clone(&broker.shares), member, partitions));
     }
 }
 
 /// Releases a member's acquired records in these partitions.
-async fn abandon(broker: &Broker, member: &Member, partitions: &[Shared]) {
+async fn abandon(shares: Arc<Shares>, member: Member, partitions: Vec<Shared>) {
     let each = partitions.iter().map(async |partition| {
-        if let Some(open) = broker.shares.find(&member.group_id, *partition).await {
+        if let Some(open) = shares.find(&member.group_id, *partition).await {
             open.abandon(&member.member_id);
         }
     });
