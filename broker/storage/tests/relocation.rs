@@ -277,6 +277,10 @@ fn lose_power(path: &Path, bytes: Range<usize>) {
     for name in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
         std::fs::remove_file(path.join(name)).unwrap();
     }
+    zero(path, bytes);
+}
+
+fn zero(path: &Path, bytes: Range<usize>) {
     let segment = path.join("topic-0/00000000000000000000.log");
     let mut content = std::fs::read(&segment).unwrap();
     let end = bytes.end.min(content.len());
@@ -311,25 +315,56 @@ async fn a_power_loss_in_the_last_step_of_a_move_leaves_one_whole_log() {
 }
 
 #[tokio::test]
-async fn a_log_is_not_repaired_from_another_history_or_topic_or_from_a_damaged_log() {
+async fn a_damaged_log_is_not_given_up_for_one_that_differs() {
     let id = partition("topic");
-    let other_topic = TopicIdPartition { topic_id: TopicId::random(), ..id.clone() };
-    for (other, epoch, is_damaged) in [(&id, 0, false), (&other_topic, 1, false), (&id, 1, true)] {
+    for difference in ["epoch", "topic", "start", "known damage", "unread damage", "dropped records"] {
         let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let paths = directories.each_ref().map(|directory| directory.path());
         leave_log(paths[0], &id, 1, false).await;
-        lose_power(paths[0], 1024..3072);
-        leave_log(paths[1], other, epoch, false).await;
-        if is_damaged {
-            lose_power(paths[1], 6144..7168);
+        let topic_id = if difference == "topic" { TopicId::random() } else { id.topic_id };
+        let epoch = i32::from(difference != "epoch");
+        leave_log(paths[1], &TopicIdPartition { topic_id, ..id.clone() }, epoch, true).await;
+        match difference {
+            "start" => {
+                let manager = start(&paths[..1]).await;
+                manager.get(&id.topic_partition).unwrap().set_start_offset(Offset(1)).await.unwrap();
+                manager.stop(None).await;
+            }
+            "known damage" => lose_power(paths[1], 0..512),
+            "unread damage" => zero(paths[1], 1024..1536),
+            "dropped records" => {
+                lose_power(paths[1], 0..512);
+                let manager = start(&paths[1..]).await;
+                manager.get(&id.topic_partition).unwrap().accept_holes().await.unwrap();
+                manager.stop(None).await;
+            }
+            _ => {}
         }
+        lose_power(paths[0], 4096..5120);
 
         let manager = start(&paths).await;
-        let log = manager.get(&id.topic_partition).unwrap();
-        let found = (log.has_holes(), manager.strays(|stray| stray.has_records).len());
-        assert_eq!(found, (true, 1), "{other:?} in epoch {epoch}");
+        let strays = manager.strays(|stray| stray.has_records);
+        assert!(manager.get(&id.topic_partition).unwrap().has_holes(), "{difference}");
+        assert!(strays.len() == 1 && strays[0].path.starts_with(paths[1]), "{difference}");
         manager.stop(None).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partly_removed_duplicate_does_not_replace_the_log() {
+    let (first, second) = (tempfile::tempdir().unwrap(), disk(64 * MIB));
+    let paths = [first.path(), second.path()];
+    let id = partition("topic");
+    for path in paths {
+        leave_log(path, &id, 1, true).await;
+    }
+    // Stop the removal at its first step.
+    let rule = Rule::new("remove", Effect::Errno(ErrorNumber(Errno::IO)));
+    second.faults().add(rule.on([Operation::Truncate, Operation::Unlink]).at("topic-0*/*.log")).unwrap();
+    let manager = start(&paths).await;
+    assert!(second.faults().wait_for_hits("remove", 1, Duration::from_secs(60)));
+    manager.stop(None).await;
+    assert!(!second.path().join("topic-0").exists(), "the rest would be loaded as a log");
 }
 
 #[tokio::test(flavor = "multi_thread")]

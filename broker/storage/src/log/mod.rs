@@ -55,7 +55,7 @@ pub use state::origin::Origin;
 pub(crate) use state::producers::Producers;
 pub use state::producers::{Producer, ProducerError};
 pub use write::append::{AppendError, Appended};
-pub(crate) use write::filler::without_dropped;
+pub(crate) use write::filler::{is_dropped, without_dropped};
 pub(crate) use write::flush::Closed;
 pub use write::incoming::{Incoming, RejectedRecords};
 pub use write::validate::RejectedRecord;

@@ -2,63 +2,56 @@
 
 use std::time::Duration;
 
-use wire::ids::Offset;
+use wire::batch::Batches;
 
-use super::logs::Logs;
+use super::directory_kind::DirectoryKind;
+use super::logs::{Logs, Table};
 use super::maintenance::MaintenanceWorker;
+use super::relocate::rename_synced;
 use crate::directory::Access;
-use crate::log::without_dropped;
-use crate::{History, PartitionLog, ProducerSnapshot, Repairer, Sources, Supply, Unsupplied};
+use crate::log::is_dropped;
+use crate::{History, PartitionLog};
 
-/// Repairs the records that `used` has lost in a power loss from `double`, if that is an undamaged log with the same
-/// last record. A move syncs only its copy, so a power loss in its last step can leave such a pair.
-///
-/// Other damage is left to the other replicas: `double` may be old, and compaction may have changed either log since.
-pub(super) async fn repair_from(double: &PartitionLog, used: &PartitionLog) {
-    if double.end_offset() != used.end_offset() || !is_continued(double, used) || double.has_holes() {
-        return;
-    }
-    let compacted_end = double.place().reader().compacted_end();
-    let mut repairer = Repairer::new(used, Duplicate(double), Unsupplied::Keep);
-    for damage in used.damage_in_repair_order() {
-        if !damage.was_unsynced() || damage.offsets.start < compacted_end {
-            continue;
-        }
+/// The size of one read when a log is verified.
+const READ_BYTES: usize = 1 << 20;
+
+/// Exchanges `double` with the log in `table` if that is damaged, and `double` is a whole copy of it. A move syncs only
+/// its copy, so a power loss in its last step can leave such a pair.
+pub(super) async fn prefer_whole(double: &mut PartitionLog, table: &Table) {
+    let Some(used) = table.get(double.topic_partition()) else { return };
+    // With another start offset, trimmed records would return, or untrimmed ones would go.
+    let has_same_offsets = double.start_offset() == used.start_offset()
+        && double.local_start_offset() <= used.local_start_offset()
+        && double.end_offset() == used.end_offset();
+    if used.has_holes() && has_same_offsets && is_continued(&used, double) && is_whole(double).await {
         let partition = used.topic_partition();
-        let (first_offset, last_offset) = (damage.offsets.start, damage.offsets.end.plus(-1));
-        match repairer.repair(&damage.offsets).await {
-            Ok(()) => tracing::info!(
-                %partition, %first_offset, %last_offset,
-                "repaired damaged records from the log's copy in another directory"
-            ),
-            Err(error) => tracing::warn!(
-                %partition, %first_offset, %last_offset, %error,
-                "cannot repair damaged records from the log's copy in another directory"
-            ),
-        }
+        tracing::warn!(%partition, "the log is damaged; using its intact copy in another directory");
+        double.set_high_watermark(double.high_watermark().max(used.high_watermark()));
+        table.write().insert(partition.clone(), double.clone());
+        *double = used;
     }
 }
 
-/// A second log as the only source of a repair.
-struct Duplicate<'a>(&'a PartitionLog);
-
-impl Sources for Duplicate<'_> {
-    fn count(&self) -> usize {
-        1
+/// Reads all of `log`, and returns whether it has every record that compaction has left. Its list of damage cannot tell,
+/// because it omits records that nobody has read, and those that an operator has dropped.
+async fn is_whole(log: &PartitionLog) -> bool {
+    let compacted_end = log.place().reader().compacted_end();
+    let History { local_start: mut next, end, .. } = log.history();
+    while next < end && !log.has_holes() {
+        let from = next;
+        let Ok(records) = log.read(from, READ_BYTES, end, true).await else { return false };
+        for batch in Batches::new(records.into_bytes()) {
+            let Ok(batch) = batch else { return false };
+            if is_dropped(&batch.header) || batch.header.base_offset > next.max(compacted_end) {
+                return false;
+            }
+            next = batch.header.next_offset();
+        }
+        if next == from {
+            return end <= compacted_end;
+        }
     }
-
-    async fn fetch(&mut self, _: usize, from: Offset, max_bytes: usize) -> Supply {
-        let Ok(records) = self.0.read(from, max_bytes, self.0.end_offset(), true).await else {
-            return Supply::Lacking;
-        };
-        // Another replica may have the records that this log has dropped as damaged.
-        let batches = without_dropped(records.into_bytes(), false);
-        if batches.is_empty() { Supply::Lacking } else { Supply::Batches(batches, self.0.high_watermark()) }
-    }
-
-    async fn producers_at(&mut self, _: Offset) -> Option<ProducerSnapshot> {
-        None
-    }
+    !log.has_holes()
 }
 
 /// Whether `used` has the last offset of `double`, in the same topic and leader epoch. A higher end offset alone proves
@@ -90,7 +83,12 @@ pub(super) fn give_up(
     if is_redundant(double, used) {
         tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
-        maintenance.remove(dir, Duration::ZERO);
+        // Rename it first. After a crash, a partly removed log could pass for a compacted one, and replace `used`. If the
+        // rename fails, the next start-up tries again.
+        let deleted = place.directory.path.join(DirectoryKind::deleted(double.topic_partition()));
+        if place.directory.attempt(Access::Administer, || rename_synced(&dir, &deleted)).is_ok() {
+            maintenance.remove(deleted, Duration::ZERO);
+        }
     } else {
         tracing::error!(%path, "another directory has a different log of this partition");
         // Rename the duplicate to `-stray`. If that fails, the next start-up tries again.

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use super::create::InProgress;
-use super::duplicates::{give_up, repair_from};
+use super::duplicates::{give_up, prefer_whole};
 use super::load::{Loaded, Unopened, load};
 use super::logs::Logs;
 use super::maintenance::MaintenanceWorker;
@@ -129,10 +129,8 @@ impl LogManager {
             duplicates.extend(logs.current.add(std::mem::take(&mut loaded.logs)));
             loaded.unopened.drain(..).for_each(|log| logs.unopened().add(log));
         }
-        for double in &duplicates {
-            if let Some(used) = logs.current.get(double.topic_partition()) {
-                repair_from(double, &used).await;
-            }
+        for double in &mut duplicates {
+            prefer_whole(double, &logs.current).await;
         }
         for (directory, loaded) in directories.iter().zip(&mut loaded) {
             for (name, offsets) in std::mem::take(&mut loaded.vanished) {

@@ -63,7 +63,7 @@ impl Damage {
         Self { reason: format!("{UNSYNCED}{}", self.reason), ..self }
     }
 
-    pub(crate) fn was_unsynced(&self) -> bool {
+    pub(in crate::log) fn was_unsynced(&self) -> bool {
         self.reason.starts_with(UNSYNCED)
     }
 
