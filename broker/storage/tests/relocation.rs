@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use crate::support::*;
 use quotafs::QuotaDir;
+use quotafs::durability::Survives;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::{LogConfig, Origin, Placement, RelocateError, State};
+use wire::batch::BatchBuilder;
 use wire::ids::{LeaderEpoch, Offset, TopicId, TopicIdPartition};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -348,6 +350,81 @@ async fn a_damaged_log_is_not_given_up_for_one_that_differs() {
         assert!(strays.len() == 1 && strays[0].path.starts_with(paths[1]), "{difference}");
         manager.stop(None).await;
     }
+}
+
+#[tokio::test]
+async fn a_whole_copy_of_a_compacted_log_replaces_its_damaged_source() {
+    let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let paths = directories.each_ref().map(|directory| directory.path());
+    let id = partition("topic");
+    for path in paths {
+        let manager = start(&[path]).await;
+        let config = LogConfig { compact: true, segment_bytes: 3500, ..LogConfig::default() };
+        let log = manager.create(&id, Placement::Any, config).await.unwrap();
+        for offset in (0..20).step_by(2) {
+            let mut batch = BatchBuilder::new(Offset(offset)).leader_epoch(LeaderEpoch(1));
+            batch.append(storage::now_ms(), Some(b"key"), Some(&[1; 1000]));
+            log.append_follower(batch.build(), LeaderEpoch(1)).await.unwrap();
+        }
+        manager.stop(None).await;
+    }
+    lose_power(paths[0], 1024..1536);
+
+    let manager = start(&paths).await;
+    let log = manager.get(&id.topic_partition).unwrap();
+    assert_eq!((log.end_offset(), log.has_holes(), manager.strays(|_| true).len()), (Offset(19), false, 0));
+    manager.stop(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_is_deleted_only_once_the_other_log_is_synced() {
+    for can_sync in [true, false] {
+        let (first, second) =
+            (QuotaDir::builder().quota(64 * MIB).power_loss().build().unwrap(), tempfile::tempdir().unwrap());
+        let paths = [first.path(), second.path()];
+        let id = partition("topic");
+        for path in paths {
+            leave_log(path, &id, 1, false).await;
+        }
+        // As after a kill: the records are only in the page cache.
+        let segment = paths[0].join("topic-0/00000000000000000000.log");
+        let content = std::fs::read(&segment).unwrap();
+        lose_power(paths[0], 0..usize::MAX);
+        first.sync().unwrap();
+        std::fs::write(&segment, &content).unwrap();
+        if !can_sync {
+            let rule = Rule::new("sync", Effect::Errno(ErrorNumber(Errno::IO)));
+            first
+                .faults()
+                .add(rule.on([Operation::Fsync, Operation::Fdatasync]).at("topic-0/*.log"))
+                .unwrap();
+        }
+
+        let manager = start(&paths).await;
+        assert_eq!(manager.strays(|stray| stray.has_records).len(), usize::from(!can_sync));
+        if can_sync {
+            first.crash(Survives::Nothing).unwrap();
+            assert!(std::fs::read(&segment).unwrap() == content, "no synced copy is left");
+        }
+        manager.stop(None).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_that_cannot_be_renamed_on_a_full_disk_is_deleted() {
+    let (first, second) = (tempfile::tempdir().unwrap(), disk(64 * MIB));
+    let paths = [first.path(), second.path()];
+    let id = partition("topic");
+    for path in paths {
+        leave_log(path, &id, 1, false).await;
+    }
+    second.set_quota(64 * MIB - free_bytes(&second)).unwrap();
+    let rule = Rule::new("full", Effect::Errno(ErrorNumber(Errno::NOSPC)));
+    second.faults().add(rule.on([Operation::Rename]).at("topic-0")).unwrap();
+    let manager = start(&paths).await;
+    wait_until("the duplicate is gone", || !second.path().join("topic-0").exists()).await;
+    assert!(second.faults().wait_for_hits("full", 1, Duration::ZERO));
+    manager.stop(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

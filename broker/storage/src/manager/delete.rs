@@ -9,7 +9,7 @@ use wire::ids::TopicPartition;
 
 use super::LogManager;
 use super::directory_kind::DirectoryKind;
-use crate::directory::{Access, State};
+use crate::directory::{Access, LogDirectory, State};
 use crate::log::{PARTITION_METADATA, io};
 use crate::{DirectoryUnavailable, FileError};
 
@@ -32,18 +32,7 @@ impl LogManager {
             let dir = dir.clone();
             move || {
                 let log = deleting.close();
-                let path = deleting.directory.path.join(&name);
-                match io::rename(&path, &dir) {
-                    // The directory was already removed externally.
-                    Err(error) if io::is_not_found(&error) => {}
-                    // Delete in place if even the rename fails for lack of space, as it can on a copy-on-write
-                    // filesystem.
-                    Err(error) if io::is_full(&error) && deleting.directory.state() == State::Saturated => {
-                        remove_dir(&path)?;
-                    }
-                    renamed => renamed?,
-                }
-                io::sync_dir(&deleting.directory.path)?;
+                mark_deleted(&deleting.directory, &deleting.directory.path.join(&name), &dir)?;
                 if deleting.directory.state() == State::Saturated {
                     remove_dir(&dir)?;
                     return Ok(None);
@@ -74,6 +63,18 @@ impl LogManager {
         directory.outdate_checkpoints();
         Ok(true)
     }
+}
+
+/// Durably renames the closed log at `path` to `deleted`, for a later [`remove_dir`].
+pub(super) fn mark_deleted(directory: &LogDirectory, path: &Path, deleted: &Path) -> Result<(), FileError> {
+    match io::rename(path, deleted) {
+        // The directory was already removed externally.
+        Err(error) if io::is_not_found(&error) => {}
+        // Delete in place if even the rename fails for lack of space, as it can on a copy-on-write filesystem.
+        Err(error) if io::is_full(&error) && directory.state() == State::Saturated => remove_dir(path)?,
+        renamed => renamed?,
+    }
+    io::sync_dir(&directory.path)
 }
 
 /// Removes a deleted log's directory, if it exists. Its files are truncated first, because an open descriptor

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use wire::batch::Batches;
 
+use super::delete::mark_deleted;
 use super::directory_kind::DirectoryKind;
 use super::logs::{Logs, Table};
 use super::maintenance::MaintenanceWorker;
-use super::relocate::rename_synced;
 use crate::directory::Access;
 use crate::log::is_dropped;
-use crate::{History, PartitionLog};
+use crate::{LocalSegment, PartitionLog};
 
 /// The size of one read when a log is verified.
 const READ_BYTES: usize = 1 << 20;
@@ -36,19 +36,23 @@ pub(super) async fn prefer_whole(double: &mut PartitionLog, table: &Table) {
 /// because it omits records that nobody has read, and those that an operator has dropped.
 async fn is_whole(log: &PartitionLog) -> bool {
     let compacted_end = log.place().reader().compacted_end();
-    let History { local_start: mut next, end, .. } = log.history();
-    while next < end && !log.has_holes() {
-        let from = next;
-        let Ok(records) = log.read(from, READ_BYTES, end, true).await else { return false };
-        for batch in Batches::new(records.into_bytes()) {
-            let Ok(batch) = batch else { return false };
-            if is_dropped(&batch.header) || batch.header.base_offset > next.max(compacted_end) {
-                return false;
+    for LocalSegment { offsets, .. } in log.local_segments() {
+        let mut next = offsets.start.max(log.local_start_offset());
+        while next < offsets.end && !log.has_holes() {
+            let Ok(records) = log.read(next, READ_BYTES, offsets.end, true).await else { return false };
+            if records.size_bytes() == 0 {
+                break;
             }
-            next = batch.header.next_offset();
+            for batch in Batches::new(records.into_bytes()) {
+                match batch {
+                    Ok(batch) if !is_dropped(&batch.header) => next = batch.header.next_offset(),
+                    _ => return false,
+                }
+            }
         }
-        if next == from {
-            return end <= compacted_end;
+        // Until the topic's configuration is known, reads take a segment that was cut short for a compacted one.
+        if next < offsets.end && offsets.end > compacted_end {
+            return false;
         }
     }
     !log.has_holes()
@@ -62,16 +66,18 @@ fn is_continued(double: &PartitionLog, used: &PartitionLog) -> bool {
         && double.epoch_at(end.plus(-1)).is_some_and(|epoch| used.history().ends_with(end, epoch))
 }
 
-/// Whether `double` can be deleted in favour of `used`. It must be empty, or `used` must continue it and have no known
-/// damage.
-fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
-    let History { start, end, .. } = double.history();
-    start == end && double.topic_id() == used.topic_id() || is_continued(double, used) && !used.has_holes()
+/// Whether `double` can be deleted in favour of `used`. It must be empty, or `used` must continue it, have no known
+/// damage and be on disk. This syncs `used`: after a kill, only the copy of a move is synced.
+async fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
+    if double.start_offset() == double.end_offset() {
+        return double.topic_id() == used.topic_id();
+    }
+    is_continued(double, used) && !used.has_holes() && used.flush().await.is_ok()
 }
 
 /// Disposes of `double`, a second log of the same partition as `used`. It is deleted if it has no records that `used`
 /// lacks, and is otherwise kept as a stray log.
-pub(super) fn give_up(
+pub(super) async fn give_up(
     double: &PartitionLog,
     used: &PartitionLog,
     maintenance: &MaintenanceWorker,
@@ -80,15 +86,15 @@ pub(super) fn give_up(
     let place = double.place();
     let dir = place.directory.path.join(double.topic_partition().to_string());
     let path = dir.display();
-    if is_redundant(double, used) {
+    if is_redundant(double, used).await {
         tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
-        // Rename it first. After a crash, a partly removed log could pass for a compacted one, and replace `used`. If the
-        // rename fails, the next start-up tries again.
+        // Rename it first. After a crash, a partly removed log could pass for a compacted one, and replace `used`.
         let deleted = place.directory.path.join(DirectoryKind::deleted(double.topic_partition()));
-        if place.directory.attempt(Access::Administer, || rename_synced(&dir, &deleted)).is_ok() {
-            maintenance.remove(deleted, Duration::ZERO);
-        }
+        // If the rename fails, the next start-up tries again.
+        let _ =
+            place.directory.attempt(Access::Administer, || mark_deleted(&place.directory, &dir, &deleted));
+        maintenance.remove(deleted, Duration::ZERO);
     } else {
         tracing::error!(%path, "another directory has a different log of this partition");
         // Rename the duplicate to `-stray`. If that fails, the next start-up tries again.

@@ -154,9 +154,9 @@ impl LogManager {
             let index = directories.iter().position(|directory| double.is_in(directory));
             let maintenance = index.and_then(|index| maintenance_workers.get(index));
             let used = logs.current.get(double.topic_partition());
-            used.zip(maintenance)
-                .into_iter()
-                .for_each(|(used, maintenance)| give_up(&double, &used, maintenance, &logs));
+            if let Some((used, maintenance)) = used.zip(maintenance) {
+                give_up(&double, &used, maintenance, &logs).await;
+            }
         }
 
         let in_progress = InProgress::default();
