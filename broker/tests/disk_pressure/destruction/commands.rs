@@ -1,6 +1,6 @@
 //! Draws the destructive commands, and runs them to their end or interrupts them.
 
-use std::io::{Read as _, Seek as _};
+use std::pin::pin;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -23,6 +23,8 @@ const RISKS: [&str; 7] = [
     "whole-topic",
 ];
 
+const WATCH_INTERVAL: Duration = Duration::from_millis(50);
+
 /// A signal for a command and its children, and the time after its start at which it is sent.
 type Interruption = Option<(Signal, Duration)>;
 
@@ -34,12 +36,15 @@ pub(super) async fn run_some(world: &World, oracle: &mut Oracle<'_>, random: &mu
     // Once the saturated directory is online, a second run would rightly delete for its neighbor.
     let runs = if world.is_neighbor_short { vec![None] } else { vec![draw_interruption(random), None] };
     for interruption in runs {
-        // Producers that are refused again are a new need.
-        if printed.iter().any(|it| it.contains("as its replicas catch up")) && world.is_needed_for_writes() {
-            oracle.check_size(&need, &std::mem::take(&mut printed));
-            need = oracle.measure_need();
-        }
-        let output = run(world, &free, interruption).await;
+        // A compaction can bring the directory back, and a backlog fill it again, at any time.
+        let follow_need = |so_far: &str| {
+            if oracle.has_new_need(&need, so_far) {
+                oracle.check_size(&need, &std::mem::take(&mut printed));
+                need = oracle.measure_need();
+                println!("the directory has filled again");
+            }
+        };
+        let output = run(world, &free, interruption, follow_need).await;
         oracle.check_free(risk, &output);
         if interruption.is_none() {
             oracle.check_trims_came_first(risk, &need, &output);
@@ -60,7 +65,8 @@ pub(super) async fn run_some(world: &World, oracle: &mut Oracle<'_>, random: &mu
             _ => format!("topic delete {name}"),
         };
         for interruption in [draw_interruption(random), None] {
-            oracle.note_plan(&run(world, &format!("{command} --yes --timeout 10s"), interruption).await);
+            let arguments = format!("{command} --yes --timeout 10s");
+            oracle.note_plan(&run(world, &arguments, interruption, |_| {}).await);
         }
     }
 }
@@ -71,25 +77,38 @@ fn draw_interruption(random: &mut SmallRng) -> Interruption {
     random.random_bool(0.5).then_some((signal, delay))
 }
 
-/// Runs `plimsoll` with these arguments, and returns all that it printed.
-async fn run(world: &World, arguments: &str, interruption: Interruption) -> String {
-    let mut output = tempfile::tempfile().unwrap();
+/// Runs `plimsoll` with these arguments, and returns all that it printed. `watch` sees the output as it grows.
+async fn run(
+    world: &World,
+    arguments: &str,
+    interruption: Interruption,
+    mut watch: impl FnMut(&str),
+) -> String {
+    let output = tempfile::NamedTempFile::new().unwrap();
+    let read = || String::from_utf8_lossy(&std::fs::read(&output).unwrap()).into_owned();
+    let writer = || output.as_file().try_clone().unwrap();
     let mut command = world.shell.command(PLIMSOLL);
     command.args(arguments.split(' ')).process_group(0).stdin(Stdio::null());
-    let mut child =
-        command.stdout(output.try_clone().unwrap()).stderr(output.try_clone().unwrap()).spawn().unwrap();
+    let mut child = command.stdout(writer()).stderr(writer()).spawn().unwrap();
     let group = Pid::from_raw(child.id().unwrap().cast_signed()).unwrap();
-    if let Some((signal, delay)) = interruption
-        && tokio::time::timeout(delay, child.wait()).await.is_err()
-    {
-        kill_process_group(group, signal).unwrap();
-    }
-    let status = child.wait().await.unwrap();
+    let mut ended = pin!(async {
+        if let Some((signal, delay)) = interruption
+            && tokio::time::timeout(delay, child.wait()).await.is_err()
+        {
+            kill_process_group(group, signal).unwrap();
+        }
+        child.wait().await.unwrap()
+    });
+    let status = loop {
+        watch(&read());
+        if let Ok(status) = tokio::time::timeout(WATCH_INTERVAL, &mut ended).await {
+            break status;
+        }
+    };
     // A command that `free` has started may still be putting a config back.
     crate::cluster::until("the command's children have ended", async || !has_process(group)).await;
 
-    let mut printed = String::new();
-    output.rewind().and_then(|()| output.read_to_string(&mut printed)).unwrap();
+    let printed = read();
     println!("$ plimsoll {arguments}   # {interruption:?}, {status}\n{printed}");
     assert!(status.code().is_none_or(|code| code <= 1));
     printed

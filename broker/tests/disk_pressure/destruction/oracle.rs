@@ -1,6 +1,7 @@
 //! Compares the printed plans with the allowed risk and the need, and what is gone with the plans.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
 use regex::Regex;
 use serde_json::Value;
@@ -28,6 +29,7 @@ pub(super) struct Oracle<'a> {
 /// What the short directory needs, by the filesystem's own figures.
 pub(super) struct Need {
     is_saturated: bool,
+    saturated_at: Option<SystemTime>,
     free_bytes: u64,
     largest_segment_bytes: u64,
     /// The size of all files of its topics.
@@ -78,9 +80,18 @@ impl<'a> Oracle<'a> {
         Need {
             logs_bytes: files.filter_map(|file| Some(file.metadata().ok()?.len())).sum(),
             is_saturated: self.world.is_saturated(),
+            saturated_at: self.world.saturated_at(),
             free_bytes: disk.status().unwrap().mount.free_bytes,
             largest_segment_bytes: sizes.max().unwrap_or(0),
         }
+    }
+
+    /// Whether the directory has filled again since `need` was measured, and refuses producers. That counts for a run
+    /// of `free` only until it has `printed` its first deletion.
+    pub(super) fn has_new_need(&self, need: &Need, printed: &str) -> bool {
+        self.world.saturated_at().is_some_and(|at| Some(at) != need.saturated_at)
+            && self.world.is_needed_for_writes()
+            && planned(printed).is_empty()
     }
 
     pub(super) fn note_plan(&mut self, printed: &str) {

@@ -1,6 +1,7 @@
 //! Draws a cluster, writes its topics, and takes space from one of its brokers.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use quotafs::QuotaDir;
 use rand::RngExt as _;
@@ -124,6 +125,12 @@ impl World {
 
     pub(super) fn is_saturated(&self) -> bool {
         self.disk().path().join(".plimsoll_saturated").exists()
+    }
+
+    /// When the short directory released its ballast, if it has not begun to write a new one.
+    pub(super) fn saturated_at(&self) -> Option<SystemTime> {
+        let marker = self.disk().path().join(".plimsoll_saturated").metadata().ok()?;
+        if marker.len() > 0 { None } else { marker.modified().ok() }
     }
 
     /// Whether the short directory has the only replica of a partition.
