@@ -2,11 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 
 use super::shared::{check_all_read, fill_every_node, progress};
-use crate::engine::{Run, Scenario, TestContext, Tier};
-use crate::wait::Probe;
+use crate::clients::operator::PartitionView;
+use crate::engine::{Run, Scenario, Session, TestContext, Tier};
+use crate::wait::{Probe, is_interrupted};
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "full-cluster-drains",
@@ -29,17 +30,20 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
         fill_every_node(session, "orders")?;
         session.step("do = 'start-consumer', group = 'billing'")?;
         let counter = session.producers("orders")?.counter();
-        let committed =
-            session.until("the group has read and committed every acknowledged record", |_| {
-                let committed = operator.committed_offsets("billing", "orders")?;
-                let consumed = committed.values().sum::<i64>();
-                let acknowledged = counter.load(Ordering::Relaxed);
-                Ok(if u64::try_from(consumed)? >= acknowledged {
-                    Probe::Ready(committed)
-                } else {
-                    Probe::NotYet(format!("it has committed {committed:?} of {acknowledged} records"))
-                })
-            })?;
+        let committed = session.until("the group has read and committed every acknowledged record", |_| {
+            let committed = operator.committed_offsets("billing", "orders")?;
+            let consumed = committed.values().sum::<i64>();
+            let acknowledged = counter.load(Ordering::Relaxed);
+            Ok(if u64::try_from(consumed)? >= acknowledged {
+                Probe::Ready(committed)
+            } else {
+                Probe::NotYet(format!("it has committed {committed:?} of {acknowledged} records"))
+            })
+        });
+        let committed = match committed {
+            Err(error) if !is_interrupted() => bail!("{error:#}\n{}", describe_group(session)),
+            result => result?,
+        };
         session.step("wait = 'full', topic = 'orders'")?;
 
         session.until("delete the consumed records", |_| {
@@ -62,4 +66,20 @@ fn run(context: &TestContext) -> anyhow::Result<()> {
             check_all_read(history)
         })
     })
+}
+
+/// Shows whether the group is stuck in reading or in committing, and the partitions that it needs for each.
+fn describe_group(session: &Session<'_>) -> String {
+    let mut lines = vec![format!("it has read {} records", session.records_read("billing"))];
+    for topic in ["orders", "__consumer_offsets"] {
+        let state = |it: &PartitionView| format!("{} {:?}", it.leader.unwrap_or(-1), it.in_sync);
+        lines.push(match session.cluster().operator().partitions(topic) {
+            Ok(partitions) => {
+                let states = Vec::from_iter(partitions.iter().flatten().map(state));
+                format!("the leaders and ISRs of {topic}: {}", states.join(", "))
+            }
+            Err(error) => format!("{topic}: {error}"),
+        });
+    }
+    lines.join("\n")
 }

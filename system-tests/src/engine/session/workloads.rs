@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 
 use super::Session;
-use crate::clients::workload::{History, LoadOptions, Producers, Written};
+use crate::clients::workload::{Group, History, LoadOptions, Producers, Written};
 use crate::engine::workloads::has_acknowledged;
 use crate::plan::{ApplicationAction, Consumer, Producer, Task};
 
@@ -51,6 +51,11 @@ impl<'a> Session<'a> {
     /// The running producers of a topic.
     pub(crate) fn producers(&self, topic: &str) -> anyhow::Result<&Producers> {
         self.producers.get(topic).with_context(|| format!("the producer of {topic} is not running"))
+    }
+
+    /// The number of records that a running group has read.
+    pub(crate) fn records_read(&self, group: &str) -> u64 {
+        self.groups.get(group).map_or(0, Group::count)
     }
 
     pub(super) fn start_producer(&mut self, topic: &str) -> anyhow::Result<()> {
