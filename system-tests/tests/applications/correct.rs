@@ -71,3 +71,41 @@ fn output_that_compaction_removes_before_it_is_read_is_not_lost() {
         "#,
     );
 }
+
+/// librdkafka does not repeat such a request. There is one member, so no other's rebalance helps it.
+#[test]
+fn members_read_although_their_first_offset_fetch_misses_the_coordinator() {
+    let example = r#"
+        input = [{ topic = "orders", records = 20, value = '{"id": {id}, "amount": 25}' }]
+        application = [{ name = "billing", autostart = false, command = 'exec "$SYSTEM_TESTS" example-application {bootstrap} --transactional-id a' }]
+        expectation = [{ input = "orders", output = "invoices", group = "billing", match = "json:id", output_match = "json:order.id" }]"#;
+    let consumer = |kind| {
+        format!(
+            "producer = [{{ topic = 'orders' }}]
+             consumer = [{{ group = 'billing', topic = 'orders', type = '{kind}', autostart = false }}]"
+        )
+    };
+    let (start, caught_up) = ("'start-consumer', group", "'caught-up', group = 'billing'");
+    for (workload, start, done, error) in [
+        (consumer("classic"), start, caught_up, "NOT_COORDINATOR"),
+        (consumer("consumer"), start, caught_up, "COORDINATOR_NOT_AVAILABLE"),
+        (
+            example.to_owned(),
+            "'start-application', application",
+            "'processed', topic = 'orders'",
+            "NOT_COORDINATOR",
+        ),
+    ] {
+        assert_passes(&format!(
+            "cluster = {{ nodes = 1, directory_size = '64MiB' }}
+             topic = [{{ name = 'orders' }}, {{ name = 'invoices' }}]
+             {workload}
+             step = [
+               {{ do = 'fail-requests', api = 'OffsetFetch', error = '{error}', count = 1 }},
+               {{ do = {start} = 'billing' }},
+               {{ wait = 'injected' }},
+               {{ wait = {done} }},
+             ]"
+        ));
+    }
+}

@@ -18,6 +18,7 @@ use rdkafka::producer::{BaseProducer, Producer as _};
 use rdkafka::{ClientContext, Message as _, Offset, TopicPartitionList};
 
 use super::{Arguments, Bug, Failures, INPUT, Invoice, NAME, POLL_TIMEOUT, REQUEST_TIMEOUT, send};
+use crate::clients::workload::poll_subscribed;
 use crate::wait::{self, TIMEOUT};
 
 /// How long a transaction may take before the process exits. librdkafka can block beyond its own timeouts.
@@ -93,7 +94,7 @@ impl Arguments {
         let mut batch = Batch::default();
         let mut is_assigned = false;
         while !wait::is_interrupted() {
-            let polled = consumer.poll(POLL_TIMEOUT);
+            let polled = poll_subscribed(&consumer, INPUT, POLL_TIMEOUT);
             let was_lost = consumer.context().was_lost.swap(false, Ordering::Relaxed);
             if was_lost && self.bug == Some(Bug::NotFenced) && !batch.invoices.is_empty() {
                 exit_if_blocked(|| commit(&producer, &std::mem::take(&mut batch), &membership))?;
@@ -108,7 +109,7 @@ impl Arguments {
                     membership = current;
                 }
             }
-            if is_assigned && let Some(Ok(order)) = &polled {
+            if is_assigned && let Ok(Some(order)) = &polled {
                 batch.started.get_or_insert_with(Instant::now);
                 batch.invoices.push(Invoice::new(order)?);
                 let offset = order.offset();

@@ -20,6 +20,7 @@ use super::history::{Clock, Read};
 use super::reader;
 use super::record::Stamp;
 use super::share::ShareConsumer;
+use super::subscription::poll_subscribed;
 use super::threads::join_or_detach;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -115,7 +116,8 @@ impl Group {
                 let consumer: BaseConsumer<_> =
                     config.create_with_context(member).context("making a member")?;
                 consumer.subscribe(&[topic])?;
-                thread.spawn(move || read(consumer))
+                let topic = topic.to_owned();
+                thread.spawn(move || read(consumer, &topic))
             };
             group.members.push(thread.context("starting a member's thread")?);
         }
@@ -250,10 +252,10 @@ impl ConsumerContext for Member {
     }
 }
 
-fn read(consumer: BaseConsumer<Member>) {
+fn read(consumer: BaseConsumer<Member>, topic: &str) {
     let member = consumer.context();
     while !member.is_stopped() {
-        if let Some(Ok(message)) = consumer.poll(POLL) {
+        if let Ok(Some(message)) = poll_subscribed(&consumer, topic, POLL) {
             member.record_read(message.partition(), message.offset(), Stamp::of(&message));
         }
     }

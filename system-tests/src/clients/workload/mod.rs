@@ -14,6 +14,7 @@ mod reader;
 mod record;
 mod sent_log;
 mod share;
+mod subscription;
 mod threads;
 mod transaction;
 
@@ -30,3 +31,4 @@ pub use reader::{Contents, read_all};
 pub(crate) use reader::{FINAL_READER, read_records};
 pub use record::{RecordId, Stamp};
 pub(crate) use sent_log::{HistoryFull, RECORDS_MAX};
+pub(crate) use subscription::poll_subscribed;

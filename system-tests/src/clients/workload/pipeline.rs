@@ -17,6 +17,7 @@ use rdkafka::topic_partition_list::TopicPartitionList;
 use rdkafka::util::Timeout;
 
 use super::group::{Assignments, leave};
+use super::subscription::poll_subscribed;
 use super::threads::join_or_detach;
 use super::{reader, transaction};
 use crate::wait;
@@ -122,7 +123,7 @@ impl Worker {
         retry_step(|timeout| producer.init_transactions(timeout))?;
 
         while !self.stop.load(Ordering::Relaxed) {
-            let records = poll_batch(consumer);
+            let records = poll_batch(consumer, &self.from);
             if records.is_empty() {
                 continue;
             }
@@ -174,21 +175,21 @@ fn retry_step(step: impl FnMut(Timeout) -> Result<(), KafkaError>) -> Result<(),
 }
 
 /// Polls for a bounded batch of records.
-fn poll_batch(consumer: &BaseConsumer<Assignments>) -> Vec<OwnedMessage> {
+fn poll_batch(consumer: &BaseConsumer<Assignments>, topic: &str) -> Vec<OwnedMessage> {
     let mut records = Vec::new();
     while records.len() < RECORDS_MAX {
         let assignment = consumer.context().count();
-        let polled = consumer.poll(POLL);
+        let polled = poll_subscribed(consumer, topic, POLL);
         if consumer.context().count() != assignment {
             // Discard the batch after a rebalance. The partitions' next owner rereads these records from the
             // committed offsets.
             records.clear();
         }
         match polled {
-            Some(Ok(message)) => records.push(message.detach()),
-            // Ignore the error, because librdkafka recovers by itself.
-            Some(Err(_)) => {}
-            None => break,
+            Ok(Some(message)) => records.push(message.detach()),
+            Ok(None) => break,
+            // The consumer recovers.
+            Err(_) => {}
         }
     }
     records
