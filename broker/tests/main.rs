@@ -20,6 +20,7 @@ mod corruption;
 mod deleted_files;
 mod deletion;
 mod disk_pressure;
+mod duplicate_logs;
 mod elections;
 mod environment;
 mod every_version;

@@ -3,6 +3,7 @@
 mod damage;
 mod disabled_tiering;
 mod disposition;
+mod duplicate_logs;
 mod found_epochs;
 mod local_log;
 pub(super) mod log_report;

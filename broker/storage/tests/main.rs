@@ -14,6 +14,7 @@ mod crashes;
 mod damage;
 mod deleted_files;
 mod departures;
+mod duplicates;
 mod failing_disk;
 mod full_disk;
 mod kafka_format;

@@ -24,10 +24,15 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const REPEAT: Duration = Duration::from_secs(1);
 
 /// Builds the start-up report to the controller: the replicas that it could elect but whose logs are missing. That
-/// includes those that are about to adopt a stray, which may be an old or partial copy.
+/// includes those that are about to adopt a stray or use a duplicate, which may be an old or partial copy.
 fn missing(image: &MetadataImage, me: BrokerId, logs: &StoredLogs<'_>) -> Vec<LogReport> {
     let own = image.partitions_of(me).filter(|(.., partition)| counted_on(partition).any(|it| it == me));
-    collect(own, |id, partition| logs.state(id, partition).filter(|state| *state == LogState::Missing))
+    collect(own, |id, partition| {
+        if logs.manager.may_have_removed_log(&id.topic_partition, partition) {
+            return Some(LogState::Missing);
+        }
+        logs.state(id, partition).filter(|state| *state == LogState::Missing)
+    })
 }
 
 /// The replicas that have, or last had, every committed record.
@@ -87,20 +92,6 @@ impl<'a> StoredLogs<'a> {
         !self.manager.own_strays(id, Some(assigned)).is_empty()
     }
 
-    /// Whether a log that was not found may be in an offline log directory, given the directory id that the metadata
-    /// assigns to it. If so, no empty log is created in its place.
-    fn may_be_offline(&self, assigned: DirectoryId) -> bool {
-        let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
-        match assigned {
-            DirectoryId::UNASSIGNED | DirectoryId::MIGRATING => false,
-            DirectoryId::LOST => self.directories.iter().any(is_offline),
-            id => match self.directories.iter().find(|it| it.id.is_some_and(|own| own.is_named_by(id))) {
-                Some(directory) => is_offline(directory),
-                None => self.directories.iter().any(|directory| directory.id.is_none()),
-            },
-        }
-    }
-
     /// The state of a replica's log; `None` while the replica leads or follows, since its log can still grow.
     fn state(&self, id: &TopicIdPartition, partition: &PartitionImage) -> Option<LogState> {
         let assigned = partition.directory_of(self.manager.node_id())?;
@@ -109,12 +100,15 @@ impl<'a> StoredLogs<'a> {
         if replica.is_some_and(|replica| replica.following().is_some() || replica.leading(|_| ()).is_some()) {
             return None;
         }
+        if self.manager.may_have_newer_log(name, partition) {
+            return Some(LogState::Unreadable);
+        }
         // `contains` also counts logs that are not open yet, whereas `get` returns only open ones. Call `contains`
         // first, so that a log that is being opened concurrently is not reported as missing.
         let exists = self.manager.logs.contains(name);
         Some(match self.manager.logs.get(name) {
             Some(log) if self.is_replica(&log) => LogState::Open(self.reported_end(&log, partition)),
-            None if exists || self.may_be_offline(assigned) => LogState::Unreadable,
+            None if exists || may_be_offline(&self.directories, assigned) => LogState::Unreadable,
             _ => LogState::Missing,
         })
     }
@@ -171,6 +165,20 @@ impl<'a> StoredLogs<'a> {
             Some(offset) if self.counts_lost_offsets(partition) => LogEnd { offset, ..LogEnd::EMPTY },
             _ => LogEnd::EMPTY,
         }))
+    }
+}
+
+/// Whether a log that was not found may be in an offline log directory, given the directory id that the metadata
+/// assigns to it. If so, no empty log is created in its place.
+pub(super) fn may_be_offline(directories: &[DirectoryStatus], assigned: DirectoryId) -> bool {
+    let is_offline = |directory: &DirectoryStatus| directory.state == State::Offline;
+    match assigned {
+        DirectoryId::UNASSIGNED | DirectoryId::MIGRATING => false,
+        DirectoryId::LOST => directories.iter().any(is_offline),
+        id => match directories.iter().find(|it| it.id.is_some_and(|own| own.is_named_by(id))) {
+            Some(directory) => is_offline(directory),
+            None => directories.iter().any(|directory| directory.id.is_none()),
+        },
     }
 }
 

@@ -154,6 +154,9 @@ impl ReplicaManager {
             if !has_log && !self.adopt_stray(&id, partition, &image).await {
                 return;
             }
+            if self.may_have_newer_log(name, partition) {
+                return self.await_newer_log(&id, partition);
+            }
             if self.logs.contains(name) || self.may_create_log(&id, partition, &image) {
                 self.host(id, partition, &image).await;
             }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use wire::ids::{DirectoryId, Offset, TopicId, TopicIdPartition, TopicPartition};
 
 use super::directory_kind::Content;
+use super::load::Unopened;
 use super::{LogManager, checkpoints};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, PlacementGuard, ReserveUse, State};
@@ -96,7 +97,8 @@ impl LogManager {
     /// Whether the log of `partition` exists, but was left closed because of that limit.
     #[must_use]
     pub fn is_waiting_for_room(&self, partition: &TopicPartition) -> bool {
-        self.logs.unopened().get(partition).is_some_and(|log| log.is_excess && log.failure.get().is_none())
+        let is_excess = |log: Unopened| log.is_excess && log.failure.get().is_none();
+        self.logs.unopened_log(partition).is_some_and(is_excess) && self.get(partition).is_none()
     }
 
     /// Creates a replica's log, or returns the existing one with the new config.

@@ -66,13 +66,13 @@ fn is_continued(double: &PartitionLog, used: &PartitionLog) -> bool {
         && double.epoch_at(end.plus(-1)).is_some_and(|epoch| used.history().ends_with(end, epoch))
 }
 
-/// Whether `double` can be deleted in favour of `used`. It must be empty, or `used` must continue it, have no known
-/// damage and be on disk. This syncs `used`: after a kill, only the copy of a move is synced.
-async fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
+/// Whether `double` can be deleted in favour of `used`. It must be empty, or `used` must continue it and have no known
+/// damage.
+fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
     if double.start_offset() == double.end_offset() {
         return double.topic_id() == used.topic_id();
     }
-    is_continued(double, used) && !used.has_holes() && used.flush().await.is_ok()
+    is_continued(double, used) && !used.has_holes()
 }
 
 /// Disposes of `double`, a second log of the same partition as `used`. It is deleted if it has no records that `used`
@@ -86,7 +86,11 @@ pub(super) async fn give_up(
     let place = double.place();
     let dir = place.directory.path.join(double.topic_partition().to_string());
     let path = dir.display();
-    if is_redundant(double, used).await {
+    if is_redundant(double, used) {
+        // After a kill, only the copy of a move is synced. A failure takes `used` offline, and may cost it records.
+        if let Err(error) = used.flush().await {
+            return tracing::warn!(%path, %error, "keeping a duplicate log until the next start-up");
+        }
         tracing::warn!(%path, "deleting a log that has moved to another directory");
         drop(place.close());
         // Rename it first. After a crash, a partly removed log could pass for a compacted one, and replace `used`.

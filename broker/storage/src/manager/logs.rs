@@ -54,19 +54,22 @@ impl Logs {
         self.unopened().iter().filter(|log| Arc::ptr_eq(&log.directory, directory)).cloned().collect()
     }
 
-    /// Retries opening the logs in `directory` that are not open yet.
+    /// Retries opening the logs in `directory` that are not open yet. The duplicate of an open log stays closed until
+    /// the next start-up compares them, because a replica may be using the other.
     pub(super) fn open_rest(&self, directory: &Arc<LogDirectory>, defaults: &LogConfig) {
         let has_room = self.room() > 0;
         let is_due = |log: &&Unopened| Arc::ptr_eq(&log.directory, directory) && (has_room || !log.is_excess);
         let due = Vec::from_iter(self.unopened().iter().filter(is_due).cloned());
         for unopened in due.into_iter().filter(|log| !log.is_excess || self.room() > 0) {
+            if self.current.get(&unopened.partition).is_some() {
+                continue;
+            }
             let Some(log) = unopened.open(defaults) else { continue };
             let mut waiting = self.unopened();
-            // Register the log only if it was not deleted while it was being opened.
-            if waiting.remove(&unopened) {
-                // If another log directory has the same partition, leave the duplicate on disk for the next start-up
-                // to resolve. A replica may be using the other log.
-                self.current.write().entry(unopened.partition).or_insert(log);
+            let mut current = self.current.write();
+            // Meanwhile, the log may have been deleted, or its duplicate opened.
+            if !current.contains_key(&unopened.partition) && waiting.remove(&unopened) {
+                current.insert(unopened.partition, log);
             }
         }
     }

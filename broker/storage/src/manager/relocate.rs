@@ -447,7 +447,10 @@ impl Relocation {
         let directory = &source.directory;
         let from = directory.path.join(name.to_string());
         let to = directory.path.join(DirectoryKind::deleted(name));
-        let renamed = directory.attempt(Access::Administer, || rename_synced(&from, &to));
+        let renamed = directory.attempt(Access::Administer, || delete::mark_deleted(directory, &from, &to));
+        if let Err(error) = &renamed {
+            tracing::warn!(path = %from.display(), %error, "cannot delete a log that has moved; the next start-up does");
+        }
         directory.outdate_checkpoints();
         let delay = if directory.state() == State::Saturated { 0 } else { delay_ms.try_into().unwrap_or(0) };
         renamed.ok().map(|()| (to, Duration::from_millis(delay)))
