@@ -3,6 +3,8 @@
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
+use storage::MetaProperties;
+use wire::ids::DirectoryId;
 
 use crate::cluster::{Cluster, until};
 use crate::stray_logs::copy_log;
@@ -15,6 +17,8 @@ enum Failure {
     /// The log's files get this error.
     Log(Errno),
     Removed,
+    /// An empty disk is formatted in its place.
+    Replaced,
 }
 
 const UNREADABLE: [Failure; 3] = [Failure::Disk, Failure::Log(Errno::IO), Failure::Log(Errno::ACCESS)];
@@ -44,11 +48,20 @@ async fn stop_with_a_duplicate(replicas: &[i32]) -> (Cluster, QuotaDir) {
 }
 
 async fn start_with_failure(cluster: &mut Cluster, target: &QuotaDir, failure: Failure) {
+    target.faults().clear();
     let rule = |errno| Rule::new("broken", Effect::Errno(ErrorNumber(errno)));
     match failure {
         Failure::Disk => target.faults().add(rule(Errno::IO)).unwrap(),
         Failure::Log(errno) => {
             target.faults().add(rule(errno).on([Operation::Open]).at("t-0/*.log")).unwrap()
+        }
+        Failure::Replaced => {
+            let mut properties = MetaProperties::read(target.path()).unwrap().unwrap();
+            properties.directory_id = Some(DirectoryId::random());
+            std::fs::remove_dir_all(target.path().join("t-0")).unwrap();
+            std::fs::remove_file(target.path().join("replication-offset-checkpoint")).unwrap();
+            std::fs::remove_file(target.path().join("recovery-point-offset-checkpoint")).unwrap();
+            properties.write(target.path()).unwrap();
         }
         Failure::Removed => {
             let source = cluster.member(2).disk.path().display().to_string();
@@ -76,22 +89,61 @@ async fn the_only_replica_is_offline_until_its_current_log_opens() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_other_replica_does_not_truncate_to_the_old_log() {
-    for failure in UNREADABLE.into_iter().chain([Failure::Removed]) {
-        let (mut cluster, target) = stop_with_a_duplicate(&[2, 3]).await;
-        start_with_failure(&mut cluster, &target, failure).await;
-        cluster.start_member(3).await;
-        if !matches!(failure, Failure::Removed) {
-            cluster.stop_member(2).await;
-            target.faults().clear();
-            cluster.start_member(2).await;
-        }
-        cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
-        cluster.produce_until_accepted("t", "new", 100).await;
-        assert_eq!(cluster.read_all("t").await, ["old", "moved", "new"], "{failure:?}");
-        cluster.stop().await;
+/// Starts broker 2 once with each failure, and broker 3 beside the last.
+async fn assert_no_truncation(failures: &[Failure]) {
+    let (mut cluster, target) = stop_with_a_duplicate(&[2, 3]).await;
+    let (last, earlier) = failures.split_last().unwrap();
+    for failure in earlier {
+        start_with_failure(&mut cluster, &target, *failure).await;
+        cluster.until_partition("it is offline", "t", |it| it.offline_replicas.contains(&2.into())).await;
+        cluster.stop_member(2).await;
     }
+    start_with_failure(&mut cluster, &target, *last).await;
+    cluster.start_member(3).await;
+    if !matches!(last, Failure::Removed | Failure::Replaced) {
+        cluster.stop_member(2).await;
+        target.faults().clear();
+        cluster.start_member(2).await;
+    }
+    cluster.until_partition("both are in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "moved", "new"], "{failures:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_other_replica_does_not_truncate_while_the_current_log_is_unreadable() {
+    for failure in UNREADABLE {
+        assert_no_truncation(&[failure]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_other_replica_does_not_truncate_when_the_current_log_is_gone() {
+    for failure in [Failure::Removed, Failure::Replaced] {
+        assert_no_truncation(&[failure]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_other_replica_does_not_truncate_at_a_second_start() {
+    for failure in [Failure::Disk, Failure::Removed] {
+        assert_no_truncation(&[Failure::Log(Errno::ACCESS), failure]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_replica_starts_once_its_assigned_log_opens_and_is_no_newer() {
+    let (mut cluster, target) = stop_with_a_duplicate(&[2]).await;
+    let copy = cluster.member(2).disk.path().join("t-0");
+    std::fs::remove_dir_all(&copy).unwrap();
+    copy_log(&target.path().join("t-0"), &copy);
+    start_with_failure(&mut cluster, &target, Failure::Log(Errno::NFILE)).await;
+    cluster.until_partition("it is offline", "t", |it| it.offline_replicas.len() == 1).await;
+    target.faults().clear();
+    cluster.produce_until_accepted("t", "new", 100).await;
+    assert_eq!(cluster.read_all("t").await, ["old", "moved", "new"]);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

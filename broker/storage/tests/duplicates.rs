@@ -257,7 +257,7 @@ async fn a_duplicate_that_opens_late_does_not_replace_the_log_in_use() {
     second.faults().remove("open");
     wait_until("all logs are open", || manager.get(&last.topic_partition).is_some()).await;
     assert_eq!(manager.get(&id.topic_partition).unwrap().directory(), used.directory());
-    assert!(manager.has_unopened(&id.topic_partition), "the other log may be the current one");
+    assert!(manager.unopened_path(&id.topic_partition).is_some(), "the other log may be the current one");
     manager.stop(None).await;
     assert!(second.path().join("topic-0").exists());
 }

@@ -23,41 +23,46 @@ impl ReplicaManager {
 
     /// Whether the replica has an open log, but its current one may be another that cannot be opened.
     pub(super) fn may_have_newer_log(&self, name: &TopicPartition, wanted: &PartitionImage) -> bool {
-        self.assigned_elsewhere(name, wanted)
-            .is_some_and(|assigned| self.logs.has_unopened(name) || self.is_offline(assigned))
+        let Some(assigned) = self.assigned_elsewhere(name, wanted) else { return false };
+        self.logs.unopened_path(name).is_some() || may_be_offline(&self.logs.directories(), assigned)
     }
 
-    /// Whether the replica's open log is not in its assigned directory, and that has left `log.dirs`. An operator may
-    /// have moved the log by hand, so it is used, but other replicas must not truncate to it.
+    /// Whether the replica has an open log, but its current one may have been in a directory that was removed or
+    /// replaced. An operator may have moved the log by hand, so it is used, but other replicas must not truncate to it.
     pub(super) fn may_have_removed_log(&self, name: &TopicPartition, wanted: &PartitionImage) -> bool {
-        if !self.has_removed_directories.load(Ordering::Relaxed) || wanted.replicas.len() == 1 {
+        if wanted.replicas.len() == 1 || self.may_have_newer_log(name, wanted) {
             return false;
         }
-        let Some(assigned) = self.assigned_elsewhere(name, wanted) else { return false };
-        let mut own_ids = self.logs.directories().into_iter().filter_map(|it| it.id);
-        is_directory(assigned) && !own_ids.any(|own| own.is_named_by(assigned))
+        match self.assigned_elsewhere(name, wanted) {
+            None | Some(DirectoryId::UNASSIGNED | DirectoryId::MIGRATING) => false,
+            Some(DirectoryId::LOST) => self.has_removed_directories.load(Ordering::Relaxed),
+            Some(assigned) => {
+                !self.logs.directories().iter().filter_map(|it| it.id).any(|own| own.is_named_by(assigned))
+            }
+        }
     }
 
     /// Keeps a replica offline for which [`may_have_newer_log`](Self::may_have_newer_log) holds.
     pub(super) fn await_newer_log(&self, id: &TopicIdPartition, wanted: &PartitionImage) {
-        let assigned = wanted.directory_of(self.node_id());
-        tracing::error!(
-            partition = %id.topic_partition,
-            "replica is offline: its current log may be in another directory, where it cannot be opened. Repair that \
-             directory and restart, or remove it from log.dirs to use the older log"
-        );
-        // An offline directory's id stays assigned, so that the next start-up knows where the log is.
-        if !assigned.is_some_and(|assigned| self.is_offline(assigned)) {
-            self.report_offline(id, assigned);
+        let name = &id.topic_partition;
+        let Some(assigned) = wanted.directory_of(self.node_id()) else { return };
+        // The directory stays assigned, so that the next start-up knows where the log is.
+        if may_be_offline(&self.logs.directories(), assigned) {
+            return tracing::error!(
+                partition = %name,
+                "replica is offline: an offline directory may have a newer log. Repair that directory, or remove it \
+                 from log.dirs to use the open log"
+            );
         }
+        if let Some(path) = self.logs.unopened_path(name)
+            && (assigned != DirectoryId::LOST || !*self.ready.borrow())
+        {
+            tracing::error!(
+                partition = %name, path = %path.display(),
+                "replica is offline: a log that is not open may be newer. Repair it, or move it away to use the open \
+                 log, and restart"
+            );
+        }
+        self.report_offline(id, Some(assigned));
     }
-
-    fn is_offline(&self, assigned: DirectoryId) -> bool {
-        is_directory(assigned) && may_be_offline(&self.logs.directories(), assigned)
-    }
-}
-
-/// Whether the id names a directory, and not a state of the replica.
-const fn is_directory(id: DirectoryId) -> bool {
-    !matches!(id, DirectoryId::UNASSIGNED | DirectoryId::MIGRATING | DirectoryId::LOST)
 }

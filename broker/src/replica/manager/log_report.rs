@@ -240,7 +240,7 @@ impl LogReporter {
             tracing::warn!(
                 topic,
                 partition = report.partition,
-                "the log of a replica that was in sync is missing"
+                "the log of a replica that was in sync is missing from its directory"
             );
         }
         let mut backoff = Backoff::default();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use wire::batch::Batches;
+use wire::ids::{LeaderEpoch, Offset};
 
 use super::delete::mark_deleted;
 use super::directory_kind::DirectoryKind;
@@ -14,6 +15,17 @@ use crate::{LocalSegment, PartitionLog};
 
 /// The size of one read when a log is verified.
 const READ_BYTES: usize = 1 << 20;
+
+/// Orders the logs of a partition by leader epoch, and then by length. Length alone could prefer a history that the
+/// partition has left behind. The later log start offset decides a tie, so that no deleted records return.
+pub(super) fn rank(log: &PartitionLog) -> (Option<LeaderEpoch>, Offset, Offset) {
+    (log.latest_epoch(), log.end_offset(), log.start_offset())
+}
+
+/// Whether start-up would have preferred `late` to `open`, which no replica uses yet.
+pub(super) fn supersedes_unused(late: &PartitionLog, open: &PartitionLog) -> bool {
+    !open.is_configured() && late.topic_id() == open.topic_id() && rank(late) > rank(open)
+}
 
 /// Exchanges `double` with the log in `table` if that is damaged, and `double` is a whole copy of it. A move syncs only
 /// its copy, so a power loss in its last step can leave such a pair.

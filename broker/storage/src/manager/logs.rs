@@ -1,11 +1,13 @@
 //! The broker's tables of logs.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wire::ids::TopicPartition;
 
+use super::duplicates::{rank, supersedes_unused};
 use super::load::Unopened;
 use super::scrubber::Scrubbing;
 use super::strays::Strays;
@@ -54,23 +56,33 @@ impl Logs {
         self.unopened().iter().filter(|log| Arc::ptr_eq(&log.directory, directory)).cloned().collect()
     }
 
-    /// Retries opening the logs in `directory` that are not open yet. The duplicate of an open log stays closed until
-    /// the next start-up compares them, because a replica may be using the other.
+    /// Retries opening the logs in `directory` that are not open yet.
     pub(super) fn open_rest(&self, directory: &Arc<LogDirectory>, defaults: &LogConfig) {
         let has_room = self.room() > 0;
         let is_due = |log: &&Unopened| Arc::ptr_eq(&log.directory, directory) && (has_room || !log.is_excess);
         let due = Vec::from_iter(self.unopened().iter().filter(is_due).cloned());
+        let mut has_resolved_duplicate = false;
         for unopened in due.into_iter().filter(|log| !log.is_excess || self.room() > 0) {
-            if self.current.get(&unopened.partition).is_some() {
-                continue;
-            }
             let Some(log) = unopened.open(defaults) else { continue };
             let mut waiting = self.unopened();
             let mut current = self.current.write();
-            // Meanwhile, the log may have been deleted, or its duplicate opened.
-            if !current.contains_key(&unopened.partition) && waiting.remove(&unopened) {
-                current.insert(unopened.partition, log);
+            // A duplicate stays on disk for the next start-up to resolve, because a replica may be about to use the
+            // open log. A newer one also stays listed, so that no replica starts with the older.
+            if current.get(&unopened.partition).is_some_and(|open| supersedes_unused(&log, open)) {
+                unopened
+                    .failure
+                    .get_or_init(|| "an older log of its partition is open; restart the broker".into());
+            } else if waiting.remove(&unopened) {
+                // It was not deleted while it was being opened.
+                match current.entry(unopened.partition) {
+                    Entry::Vacant(entry) => drop(entry.insert(log)),
+                    Entry::Occupied(_) => has_resolved_duplicate = true,
+                }
             }
+        }
+        if has_resolved_duplicate {
+            // Its replica may have waited for it.
+            directory.announce();
         }
     }
 }
@@ -92,13 +104,11 @@ impl Table {
     }
 
     /// Adds the logs found in a log directory at start-up. If another directory has the same partition, as after a
-    /// move that was interrupted in its last step, the log with the later leader epoch is used, and then the longer
-    /// one. Length alone could prefer a history that the partition has left behind. The later log start offset decides a
-    /// tie, so that no deleted records return. Returns the unused duplicates.
+    /// move that was interrupted in its last step, the log with the higher [`rank`] is used. Returns the unused
+    /// duplicates.
     pub(super) fn add(&self, logs: Vec<PartitionLog>) -> Vec<PartitionLog> {
         let mut table = self.write();
         let mut duplicates = Vec::new();
-        let rank = |log: &PartitionLog| (log.latest_epoch(), log.end_offset(), log.start_offset());
         for log in logs {
             let name = log.topic_partition().clone();
             let other = table.remove(&name);

@@ -93,13 +93,14 @@ impl LogManager {
     pub fn contains(&self, partition: &TopicPartition) -> bool {
         // Check the unopened logs first. A log that is being opened moves from that list to the current logs, so the
         // opposite order could miss it in both.
-        self.has_unopened(partition) || self.logs.current.read().contains_key(partition)
+        let is_unopened = self.logs.unopened().get(partition).is_some();
+        is_unopened || self.logs.current.read().contains_key(partition)
     }
 
-    /// Whether a log of `partition` is on disk but not open. Another directory may have an open one as well.
+    /// The path of a log of `partition` that is on disk but not open. Another directory may have an open one as well.
     #[must_use]
-    pub fn has_unopened(&self, partition: &TopicPartition) -> bool {
-        self.logs.unopened().get(partition).is_some()
+    pub fn unopened_path(&self, partition: &TopicPartition) -> Option<std::path::PathBuf> {
+        self.logs.unopened_log(partition).map(|log| log.dir)
     }
 
     /// The current status of every log directory.
