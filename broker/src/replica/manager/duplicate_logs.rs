@@ -36,9 +36,7 @@ impl ReplicaManager {
         match self.assigned_elsewhere(name, wanted) {
             None | Some(DirectoryId::UNASSIGNED | DirectoryId::MIGRATING) => false,
             Some(DirectoryId::LOST) => self.has_removed_directories.load(Ordering::Relaxed),
-            Some(assigned) => {
-                !self.logs.directories().iter().filter_map(|it| it.id).any(|own| own.is_named_by(assigned))
-            }
+            Some(assigned) => !self.has_directory(assigned),
         }
     }
 

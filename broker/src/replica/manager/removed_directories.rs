@@ -60,10 +60,13 @@ impl ReplicaManager {
         match wanted.directory_of(me) {
             // A new partition has no directory yet either, but it has its first leader.
             None | Some(DirectoryId::UNASSIGNED) => wanted.leader.is_none() || wanted.recovering,
-            Some(assigned) => {
-                !self.logs.directories().iter().filter_map(|it| it.id).any(|own| own.is_named_by(assigned))
-            }
+            Some(assigned) => !self.has_directory(assigned),
         }
+    }
+
+    /// Whether `assigned` names a directory in `log.dirs`.
+    pub(super) fn has_directory(&self, assigned: DirectoryId) -> bool {
+        self.logs.directories().iter().filter_map(|it| it.id).any(|own| own.is_named_by(assigned))
     }
 
     /// Call this once the metadata has caught up.

@@ -88,7 +88,7 @@ fn is_redundant(double: &PartitionLog, used: &PartitionLog) -> bool {
 }
 
 /// Disposes of `double`, a second log of the same partition as `used`. It is deleted if it has no records that `used`
-/// lacks, and is otherwise kept as a stray log.
+/// lacks, and is otherwise kept as a stray log. It stays as it is if `used` cannot be synced.
 pub(super) async fn give_up(
     double: &PartitionLog,
     used: &PartitionLog,
