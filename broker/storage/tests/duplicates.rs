@@ -195,7 +195,11 @@ async fn a_duplicate_is_deleted_only_once_the_other_log_is_synced() {
 
         let manager = start(&paths).await;
         assert_eq!(manager.directories()[0].state == State::Online, can_sync);
+        assert_eq!(manager.strays(|stray| stray.has_records).len(), 0);
         first.crash(Survives::Nothing).unwrap();
+        if can_sync {
+            assert!(std::fs::read(&segment).unwrap() == content, "no synced copy is left");
+        }
         manager.stop(None).await;
         drop(manager);
 

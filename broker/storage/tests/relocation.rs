@@ -6,7 +6,7 @@ use crate::support::*;
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
-use storage::{LogConfig, Origin, Placement, RelocateError, State};
+use storage::{LogConfig, LogManager, Origin, PartitionLog, Placement, RelocateError, State};
 use wire::ids::{LeaderEpoch, Offset};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -42,15 +42,21 @@ async fn appends_continue_while_a_log_moves() {
     manager.stop(None).await;
 }
 
+/// Saturates the first directory with one log. Returns that, and the number of its records.
+async fn fill_first_directory(manager: &LogManager) -> (PartitionLog, u64) {
+    let placement = Placement::Directory(manager.directories()[0].id.unwrap());
+    let log = manager.create(&partition("topic"), placement, LogConfig::default()).await.unwrap();
+    let count = fill(&log, 0).await;
+    wait_for(manager, 0, State::Saturated).await;
+    (log, count)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn moving_a_log_away_relieves_a_full_directory() {
     let (full, roomy) = (QuotaDir::builder().quota(32 * MIB).build().unwrap(), tempfile::tempdir().unwrap());
     let manager = start(&[full.path(), roomy.path()]).await;
     let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
-    let log =
-        manager.create(&partition("topic"), Placement::Directory(from), LogConfig::default()).await.unwrap();
-    let count = fill(&log, 0).await;
-    wait_for(&manager, 0, State::Saturated).await;
+    let (log, count) = fill_first_directory(&manager).await;
     manager.relocate(log.topic_partition(), to).unwrap();
     wait_for(&manager, 0, State::Online).await;
     assert_eq!(log.directory(), to);
@@ -220,11 +226,8 @@ async fn a_log_moves_away_from_a_disk_that_cannot_sync_it() {
 async fn a_move_relieves_a_full_directory_that_cannot_rename_its_log() {
     let (full, roomy) = (disk(32 * MIB), tempfile::tempdir().unwrap());
     let manager = start(&[full.path(), roomy.path()]).await;
-    let [from, to] = [0, 1].map(|index| manager.directories()[index].id.unwrap());
-    let log =
-        manager.create(&partition("topic"), Placement::Directory(from), LogConfig::default()).await.unwrap();
-    let count = fill(&log, 0).await;
-    wait_for(&manager, 0, State::Saturated).await;
+    let to = manager.directories()[1].id.unwrap();
+    let (log, count) = fill_first_directory(&manager).await;
     let rule = Rule::new("full", Effect::Errno(ErrorNumber(Errno::NOSPC)));
     full.faults().add(rule.on([Operation::Rename]).at("topic-0")).unwrap();
     manager.relocate(log.topic_partition(), to).unwrap();
