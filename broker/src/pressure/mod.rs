@@ -26,7 +26,7 @@ use std::sync::atomic::AtomicU64;
 use metadata::MetadataImage;
 use parking_lot::Mutex;
 use storage::LogManager;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::config::PressureConfig;
@@ -49,6 +49,8 @@ pub(crate) struct Pressure {
     tiering: Option<Arc<Tiering>>,
     /// The settings in effect; `None` until the dynamic configs have been loaded.
     config: Mutex<Option<Arc<PressureConfig>>>,
+    /// Starts the monitor.
+    configured: Notify,
     directories: watch::Sender<Vec<DirectoryPressure>>,
     throttle: Mutex<ProducerThrottle>,
     reliefs: Mutex<HashMap<DirectoryId, relief::ReliefTracker>>,
@@ -81,6 +83,7 @@ impl Pressure {
             replicas,
             tiering,
             config: Mutex::default(),
+            configured: Notify::new(),
             directories: watch::Sender::default(),
             throttle: Mutex::default(),
             reliefs: Mutex::default(),
@@ -98,6 +101,7 @@ impl Pressure {
     pub(crate) fn configure(&self, config: PressureConfig) {
         self.logs.limit_relocations(config.alter_log_dirs_bytes_per_second.unsigned_abs());
         *self.config.lock() = Some(Arc::new(config));
+        self.configured.notify_one();
     }
 
     /// Returns a report with the latest disk usage measurements of each log directory.

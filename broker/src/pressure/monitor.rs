@@ -35,6 +35,8 @@ struct History {
 impl Pressure {
     pub(super) async fn monitor(&self) {
         let mut histories = HashMap::<DirectoryId, History>::new();
+        // The settings arrive just before the first client, which needs a measurement.
+        self.configured.notified().await;
         loop {
             if let Some(config) = self.config() {
                 self.measure(&config, &mut histories);

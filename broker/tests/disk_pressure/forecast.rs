@@ -15,7 +15,6 @@ async fn the_command_and_the_metrics_name_the_five_fastest_topics() {
     // Use a long window, so that the measured fill rates hardly depend on the speed of the test.
     let extra = [("metrics.listener", metrics.clone()), ("log.dir.fill.window.ms", "120000".to_owned())];
     let cluster = Cluster::start_with(1, |_| extra.to_vec()).await;
-    until_directory(&cluster, 1, 0, "watermark_level", "normal").await;
     for number in 1..=7 {
         cluster.create_topic(&format!("t{number}"), 1).await;
         cluster.produce_until_accepted(&format!("t{number}"), "key", number * 100_000).await;

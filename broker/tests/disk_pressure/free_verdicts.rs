@@ -9,12 +9,24 @@ use super::support::*;
 use crate::cluster::{Cluster, until};
 use crate::commands::shell::{Shell, column};
 
-/// Waits until broker 2 has measured its directory, which makes it a target for moves.
 async fn start_with_a_target() -> (Cluster, Shell) {
     let cluster = start(2).await;
-    until_directory(&cluster, 2, 0, "watermark_level", "normal").await;
     let shell = Shell::new(cluster.address(1));
     (cluster, shell)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_broker_that_has_just_started_knows_what_it_needs() {
+    let mut cluster = start(1).await;
+    write(&cluster, "t", &[1], 8).await;
+    saturate(&cluster, 1, "t").await;
+    cluster.stop_member(1).await;
+    cluster.start_member(1).await;
+
+    let report = Shell::new(cluster.address(1)).json("plimsoll free --dry-run").await;
+    assert_eq!(column(&report["directories"], "state"), json!(["saturated"]));
+    assert!(report["directories"][0]["needed_bytes"].as_u64() > Some(MIB), "{report}");
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
