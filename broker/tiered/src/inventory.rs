@@ -106,13 +106,7 @@ impl Tier {
 
         let mut catalog = Catalog::default();
         segments.iter().for_each(|segment| catalog.insert(*segment));
-        for segment in catalog.doubtful(&history) {
-            match self.download_manifest(paths, &segment).await {
-                Ok(manifest) => catalog.set_epochs(&segment, manifest.epochs()),
-                Err(error) if error.is_loss() => {}
-                Err(error) => return Err(error),
-            }
-        }
+        self.load_doubtful_epochs(paths, &mut catalog, &history).await?;
         let mut offsets: Vec<Range<Offset>> = Vec::new();
         for span in catalog.spans(history.start, &history) {
             match offsets.last_mut() {
@@ -125,6 +119,23 @@ impl Tier {
         let last_epoch = segments.iter().map(|segment| segment.last_epoch.max(segment.id.epoch)).max();
         let stored = StoredPartition { topic, history, offsets, last_epoch: last_epoch.unwrap_or_default() };
         Ok(Some(Inventory { stored, catalog, deleted_end }))
+    }
+
+    /// Reads the leader epochs of the segments that may match `history` only in part.
+    pub(crate) async fn load_doubtful_epochs(
+        &self,
+        paths: &Paths,
+        catalog: &mut Catalog,
+        history: &History,
+    ) -> Result<(), RemoteError> {
+        for segment in catalog.doubtful(history) {
+            match self.download_manifest(paths, &segment).await {
+                Ok(manifest) => catalog.set_epochs(&segment, manifest.epochs()),
+                Err(error) if error.is_loss() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Reads the topic name and leader epoch history from the first of `segments` that has an intact manifest.

@@ -201,6 +201,108 @@ async fn catch_up_after_trim(restored: &Replica, original: &Replica, trim: i64) 
     restored.log.set_high_watermark(restored.log.end_offset());
 }
 
+/// The offsets of all remote and local records that a `read_committed` consumer gets.
+async fn committed_offsets(replica: &Replica, remote: &RemoteLog) -> Vec<i64> {
+    let mut found = Vec::new();
+    let mut from = replica.log.start_offset();
+    while from < replica.log.local_start_offset() {
+        let records = remote.read(from, 1).await.unwrap();
+        for header in Batches::new(records.batches).map(|batch| batch.unwrap().header) {
+            let is_hidden = records.aborted.iter().any(|it| it.producer_id == header.producer_id);
+            if !is_hidden && !header.attributes.is_control() {
+                found.push(header.base_offset.0);
+            }
+        }
+        from = records.next_offset;
+    }
+    found.extend(replica.visible(i64::MAX));
+    found
+}
+
+/// A trim leaves the segment that it ends in, and its deletions may be unfinished.
+#[tokio::test]
+async fn offloading_changes_no_record_of_a_log_that_ended_among_deleted_ones() {
+    // Each bit of `left` stands for one segment that is not deleted yet.
+    for (trim, left) in (3..=8).flat_map(|trim| (0..1 << (trim / 2 - 1)).map(move |left| (trim, left << 1))) {
+        for (snapshot_end, marker, committed) in [(3, 3, true), (3, 6, false), (3, 9, true), (4, 12, true)] {
+            for trims_first in [false, true] {
+                let case = format!(
+                    "snapshot to {snapshot_end}, marker {marker}, trim to {trim} (first: {trims_first}), left {left:05b}"
+                );
+                let (machine, _entered) = Machine::enter();
+                let (home, tier) = open_store();
+                let original = Replica::new(&machine, config(SMALL, false));
+                let mut restored = original.copy();
+                let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
+                for offset in 0..13 {
+                    match offset {
+                        2 => drop(original.send(2, 0, &[0])),
+                        _ if offset == marker => original.end(2, committed),
+                        _ => original.put(&[0]),
+                    }
+                    if offset + 1 == snapshot_end {
+                        restored = original.copy();
+                    }
+                }
+                let kept = tempfile::tempdir().unwrap();
+                lead(&tier.log(original.log.clone()), &copying, 0).await;
+                let ends = (2..=trim).step_by(2).filter(|end| left & 1 << (end / 2 - 1) != 0);
+                let objects = ends
+                    .flat_map(|end| [data_of(home.path(), end), find(home.path(), &format!("{end:020}_"))]);
+                let objects = Vec::from_iter(objects.map(Option::unwrap).enumerate());
+                objects
+                    .iter()
+                    .for_each(|(index, path)| fs::rename(path, kept.path().join(index.to_string())).unwrap());
+                original.log.set_start_offset(Offset(trim)).await.unwrap();
+                let remote = tier.log(original.log.clone());
+                lead(&remote, &copying, 0).await;
+                if trims_first {
+                    // The next manifest has no epochs before the trim.
+                    original.put(&[0, 0]);
+                    lead(&remote, &copying, 0).await;
+                }
+                objects
+                    .iter()
+                    .for_each(|(index, path)| fs::rename(kept.path().join(index.to_string()), path).unwrap());
+
+                let remote = connect(&home).log(restored.log.clone());
+                assert!(remote.catch_up(LeaderEpoch(1), u64::MAX).await.expect(&case).is_none(), "{case}");
+                restored.epoch = LeaderEpoch(1);
+                restored.put(&[0, 0]);
+                let local = restored.visible(i64::MAX);
+                assert!(local.starts_with(&[0, 1]) && local.contains(&11), "{case}: {local:?}");
+                lead(&remote, &OFFLOADING, 1).await;
+                assert!(restored.log.local_start_offset() >= Offset(trim), "{case}");
+                assert_eq!(committed_offsets(&restored, &remote).await, local, "{case}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn deleted_records_of_an_earlier_epoch_than_the_logs_are_not_appended() {
+    let (machine, _entered) = Machine::enter();
+    let mut original = Replica::new(&machine, config(SMALL, false));
+    original.put(&[0, 1]);
+    let mut restored = original.copy();
+    restored.epoch = LeaderEpoch(1);
+    restored.put(&[2]);
+    original.put(&[2, 3, 4]);
+    original.epoch = LeaderEpoch(2);
+    original.put(&[5, 6]);
+    let (home, tier) = open_store();
+    let remote = tier.log(original.log.clone());
+    lead(&remote, &OFFLOADING, 2).await;
+    original.log.set_start_offset(Offset(5)).await.unwrap();
+    original.put(&[7, 8]);
+    lead(&remote, &OFFLOADING, 2).await;
+
+    let remote = connect(&home).log(restored.log.clone());
+    assert!(remote.catch_up(LeaderEpoch(3), u64::MAX).await.unwrap().is_none());
+    assert_eq!(restored.visible(i64::MAX), [0, 1, 2, 5, 6, 7]);
+    assert_eq!(restored.log.epoch_at(Offset(2)), Some(LeaderEpoch(1)));
+}
+
 #[tokio::test]
 async fn a_later_commit_does_not_apply_to_a_transaction_whose_marker_is_deleted() {
     let (machine, _entered) = Machine::enter();

@@ -51,7 +51,7 @@ impl RemoteLog {
         let later = self.intact_spans(&mut catalog, &history, from..history.end).await?;
         let end = later.last().map_or(from, |span| span.offsets.end);
         if end == own.end {
-            let open = self.open_transactions(&catalog, &history, deleted_end).await?;
+            let open = self.open_transactions(&mut catalog, &history, deleted_end).await?;
             return self.end_transactions(&open, epoch).await.map(|()| None);
         }
 
@@ -59,18 +59,21 @@ impl RemoteLog {
         let copies = self.intact_spans(&mut catalog, &history, kept_start..own.end).await?;
         let has_copies = agrees && copies.last().map_or(kept_start, |span| span.offsets.end) >= own.end;
         if !has_copies || kept_start > own.local_start {
-            let later_bytes: u64 = later.iter().map(Span::size_bytes).sum();
+            let mut spans = if later.is_empty() {
+                Vec::new()
+            } else {
+                self.undeleted_spans(&mut catalog, &history, own.end..deleted_end, own_epoch).await?
+            };
+            spans.extend(later);
+            let later_bytes: u64 = spans.iter().map(Span::size_bytes).sum();
             let obstacle = if later_bytes > room_bytes {
                 format!("the {later_bytes} bytes of later records do not fit on the disk")
-            } else if own.end < deleted_end
-                && let Some(first) = later.first()
-                && !self.abort_before(first, own_epoch).await?
-            {
-                "too few offsets are left before the later records to abort the open transactions".to_owned()
             } else {
-                let mut open = self.open_transactions(&catalog, &history, deleted_end).await?;
-                self.append_all(later, stored.last_epoch, &mut open).await?;
-                return self.end_transactions(&open, epoch).await.map(|()| None);
+                let mut open = self.open_transactions(&mut catalog, &history, deleted_end).await?;
+                if self.append_all(spans, deleted_end, stored.last_epoch, &mut open).await? {
+                    return self.end_transactions(&open, epoch).await.map(|()| None);
+                }
+                "too few offsets are left before the later records to end the open transactions".to_owned()
             };
             if !has_copies {
                 return Err(RemoteError::Unavailable(format!(
@@ -118,25 +121,78 @@ impl RemoteLog {
         }
     }
 
-    /// Appends `spans`, up to any damaged record.
-    async fn append_all(
+    /// The spans of the `deleted` records that the store still has, without any of an earlier epoch than `epoch`.
+    ///
+    /// A trim leaves the segment that it ends in, and the deletion of the others may be unfinished. They count as copies
+    /// of the log once it has the later records, so the log must not differ from them.
+    pub(super) async fn undeleted_spans(
         &self,
-        spans: Vec<Span>,
-        last_epoch: LeaderEpoch,
-        transactions: &mut Transactions,
-    ) -> Result<(), RemoteError> {
-        for span in spans {
-            match self.append(span, last_epoch, transactions).await {
-                Ok(()) => {}
-                Err(error) if error.is_loss() => break,
-                Err(error) => {
-                    // Markers would take the offsets of records that a later attempt can still append.
-                    self.log.truncate_to(transactions.closed_end).await?;
-                    return Err(error);
+        catalog: &mut Catalog,
+        stored: &History,
+        deleted: Range<Offset>,
+        epoch: LeaderEpoch,
+    ) -> Result<Vec<Span>, RemoteError> {
+        let mut spans = Vec::new();
+        let Some(&(_, known_from)) = stored.epochs.first().filter(|_| !deleted.is_empty()) else {
+            return Ok(spans);
+        };
+        // The store's history may begin at a trim.
+        let mut epochs = self.log.history().epochs;
+        epochs.retain(|(_, start)| *start < known_from);
+        epochs.extend(&stored.epochs);
+        let history = History { start: deleted.start, epochs, ..*stored };
+        self.tier.load_doubtful_epochs(&self.paths, catalog, &history).await?;
+
+        let mut from = deleted.start;
+        loop {
+            let next = catalog.spans(from, &history).next();
+            from = next.map_or(deleted.end, |span| span.offsets.start);
+            if from >= deleted.end {
+                return Ok(spans);
+            }
+            for Span { segment, offsets } in self.intact_spans(catalog, &history, from..deleted.end).await? {
+                from = offsets.end;
+                let epochs = self.manifest(&segment).await?.epochs();
+                if let Some(&(_, start)) = epochs.iter().find(|(other, _)| *other >= epoch) {
+                    spans.push(Span {
+                        segment,
+                        offsets: offsets.start.max(start)..offsets.end.min(deleted.end),
+                    });
                 }
             }
         }
-        Ok(())
+    }
+
+    /// Appends `spans`, up to any damaged record from `deleted_end` on. Returns false if a gap between them has too few
+    /// offsets for the markers of the open transactions.
+    async fn append_all(
+        &self,
+        spans: Vec<Span>,
+        deleted_end: Offset,
+        last_epoch: LeaderEpoch,
+        transactions: &mut Transactions,
+    ) -> Result<bool, RemoteError> {
+        let mut reached = self.log.end_offset();
+        for span in spans.into_iter().filter(|span| !span.offsets.is_empty()) {
+            let offsets = span.offsets.clone();
+            let append = async {
+                if reached < offsets.start && !self.end_before(&span, transactions).await? {
+                    return Ok(false);
+                }
+                self.append(span, last_epoch, transactions).await.map(|()| true)
+            };
+            match append.await {
+                Ok(true) => reached = offsets.end,
+                Err(error) if error.is_loss() && offsets.start < deleted_end => {}
+                Err(error) if error.is_loss() => break,
+                unfinished => {
+                    // Markers would take the offsets of records that a later attempt can still append.
+                    self.log.truncate_to(transactions.closed_end).await?;
+                    return unfinished;
+                }
+            }
+        }
+        Ok(true)
     }
 
     async fn append(

@@ -51,7 +51,7 @@ impl RemoteLog {
     /// The log's open transactions that reach into the records that it shares with the store, which has `history`.
     pub(super) async fn open_transactions(
         &self,
-        catalog: &Catalog,
+        catalog: &mut Catalog,
         history: &History,
         deleted_end: Offset,
     ) -> Result<Transactions, RemoteError> {
@@ -74,11 +74,14 @@ impl RemoteLog {
             if may_be_several || start >= shared_end {
                 continue;
             }
-            let stored = start.max(deleted_end)..shared_end.min(last.plus(1));
+            let end = shared_end.min(last.plus(1));
+            let (deleted, stored) = (start..end.min(deleted_end), start.max(deleted_end)..end);
             let committed = match self.stored_outcome(catalog, history, id, stored).await {
                 Ok(Some(committed)) => committed,
                 // The partition had deleted all its records, or compacted them away.
-                Ok(None) if last < shared_end => false,
+                Ok(None) if last < shared_end => {
+                    self.deleted_outcome(catalog, history, id, deleted).await?.unwrap_or(false)
+                }
                 Ok(None) => continue,
                 Err(error) if error.is_loss() => continue,
                 Err(error) => return Err(error),
@@ -99,21 +102,58 @@ impl RemoteLog {
         while !offsets.is_empty() {
             let span =
                 catalog.contiguous(offsets.start, history).next().ok_or(RemoteError::Gap(offsets.start))?;
-            let records = self.read_span(span, usize::MAX).await?;
-            for header in Batches::new(records.batches).map_while(Result::ok).map(|batch| batch.header) {
-                let has_records = header.record_count > 0 && !header.attributes.is_control();
-                if header.producer_id == producer && has_records && header.base_offset < offsets.end {
-                    return Ok(Some(is_committed(producer, header.base_offset, &records.aborted)));
-                }
+            let span_end = span.offsets.end.min(offsets.end);
+            let span = Span { offsets: offsets.start..span_end, ..span };
+            if let Some(committed) = self.outcome_in(span, producer).await? {
+                return Ok(Some(committed));
             }
-            offsets.start = records.next_offset;
+            offsets.start = span_end;
         }
         Ok(None)
     }
 
-    /// Aborts the open transactions, at offsets of the deleted records before `span`. Their markers may be among those,
-    /// and a producer's later commit must not apply to them. Returns false, and aborts none, if there are too few.
-    pub(super) async fn abort_before(&self, span: &Span, epoch: LeaderEpoch) -> Result<bool, RemoteError> {
+    /// Like [`stored_outcome`](Self::stored_outcome), among whatever remains of the `deleted` records.
+    async fn deleted_outcome(
+        &self,
+        catalog: &mut Catalog,
+        history: &History,
+        producer: ProducerId,
+        deleted: Range<Offset>,
+    ) -> Result<Option<bool>, RemoteError> {
+        for span in self.undeleted_spans(catalog, history, deleted, LeaderEpoch::NONE).await? {
+            match self.outcome_in(span, producer).await {
+                Ok(None) => {}
+                Err(error) if error.is_loss() => {}
+                outcome => return outcome,
+            }
+        }
+        Ok(None)
+    }
+
+    async fn outcome_in(&self, mut span: Span, producer: ProducerId) -> Result<Option<bool>, RemoteError> {
+        while !span.offsets.is_empty() {
+            let records = self.read_span(span.clone(), usize::MAX).await?;
+            for header in Batches::new(records.batches).map_while(Result::ok).map(|batch| batch.header) {
+                if header.producer_id == producer
+                    && header.record_count > 0
+                    && !header.attributes.is_control()
+                {
+                    return Ok(Some(is_committed(producer, header.base_offset, &records.aborted)));
+                }
+            }
+            span.offsets.start = records.next_offset;
+        }
+        Ok(None)
+    }
+
+    /// Ends the open transactions, at offsets of the deleted records before `span`. Their markers may be among those,
+    /// and a producer's later commit must not apply to them. It aborts those whose outcome is unknown. Returns false,
+    /// and ends none, if there are too few offsets.
+    pub(super) async fn end_before(
+        &self,
+        span: &Span,
+        transactions: &mut Transactions,
+    ) -> Result<bool, RemoteError> {
         let records = self.read_span(span.clone(), 1).await?;
         let first = Batches::new(records.batches).find_map(Result::ok);
         let gap_end = first.map_or(span.offsets.start, |batch| batch.header.base_offset);
@@ -125,9 +165,12 @@ impl RemoteLog {
         if end.plus(open.len() as i64) > gap_end {
             return Ok(false);
         }
+        let epoch = self.log.history().epoch_at(end.plus(-1));
         for (id, producer) in open {
-            self.append_marker(id, &producer, false, epoch).await?;
+            let committed = transactions.open.remove(&id).unwrap_or(false);
+            self.append_marker(id, &producer, committed, epoch).await?;
         }
+        transactions.closed_end = self.log.end_offset();
         Ok(true)
     }
 
