@@ -202,7 +202,7 @@ async fn catch_up_after_trim(restored: &Replica, original: &Replica, trim: i64) 
 }
 
 /// The offsets of all remote and local records that a `read_committed` consumer gets.
-async fn committed_offsets(replica: &Replica, remote: &RemoteLog) -> Vec<i64> {
+pub(crate) async fn committed_offsets(replica: &Replica, remote: &RemoteLog) -> Vec<i64> {
     let mut found = Vec::new();
     let mut from = replica.log.start_offset();
     while from < replica.log.local_start_offset() {
@@ -279,6 +279,17 @@ async fn offloading_changes_no_record_of_a_log_that_ended_among_deleted_ones() {
     }
 }
 
+/// A store that has the records of `original`, and was then trimmed. Its last manifest has no epoch before `trim`.
+async fn store_trimmed_later(original: &Replica, trim: i64) -> tempfile::TempDir {
+    let (home, tier) = open_store();
+    let remote = tier.log(original.log.clone());
+    lead(&remote, &OFFLOADING, original.epoch.0).await;
+    original.log.set_start_offset(Offset(trim)).await.unwrap();
+    original.put(&[0, 0]);
+    lead(&remote, &OFFLOADING, original.epoch.0).await;
+    home
+}
+
 #[tokio::test]
 async fn deleted_records_of_an_earlier_epoch_than_the_logs_are_not_appended() {
     let (machine, _entered) = Machine::enter();
@@ -290,17 +301,137 @@ async fn deleted_records_of_an_earlier_epoch_than_the_logs_are_not_appended() {
     original.put(&[2, 3, 4]);
     original.epoch = LeaderEpoch(2);
     original.put(&[5, 6]);
-    let (home, tier) = open_store();
-    let remote = tier.log(original.log.clone());
-    lead(&remote, &OFFLOADING, 2).await;
-    original.log.set_start_offset(Offset(5)).await.unwrap();
-    original.put(&[7, 8]);
-    lead(&remote, &OFFLOADING, 2).await;
+    // No manifest then has the epoch of the restored log's last offset.
+    original.log.set_start_offset(Offset(4)).await.unwrap();
+    let home = store_trimmed_later(&original, 5).await;
 
     let remote = connect(&home).log(restored.log.clone());
     assert!(remote.catch_up(LeaderEpoch(3), u64::MAX).await.unwrap().is_none());
     assert_eq!(restored.visible(i64::MAX), [0, 1, 2, 5, 6, 7]);
     assert_eq!(restored.log.epoch_at(Offset(2)), Some(LeaderEpoch(1)));
+}
+
+/// The tail may be uncommitted records that a later leader replaced, or committed ones from after a restore.
+#[tokio::test]
+async fn a_log_that_differs_from_the_trimmed_records_keeps_its_own() {
+    for tail_epoch in [0, 2] {
+        for committed in [false, true] {
+            for tail_length in 1..=3 {
+                for trim in 5..=7 {
+                    catch_up_with_tail(LeaderEpoch(tail_epoch), tail_length, committed, trim).await;
+                }
+            }
+        }
+    }
+}
+
+async fn catch_up_with_tail(tail_epoch: LeaderEpoch, tail_length: usize, committed: bool, trim: i64) {
+    let case = format!("{tail_length} records in epoch {tail_epoch}, committed: {committed}, trim: {trim}");
+    let (machine, _entered) = Machine::enter();
+    let mut original = Replica::new(&machine, config(SMALL, false));
+    original.put(&[0]);
+    original.send(2, 0, &[1]);
+    let mut restored = original.copy();
+    restored.epoch = tail_epoch;
+    restored.put(&vec![0; tail_length]);
+    let own_end = restored.log.end_offset().0;
+    original.epoch = LeaderEpoch(1);
+    original.end(2, committed);
+    original.put(&[3]);
+    original.send(2, 1, &[4]);
+    original.epoch = LeaderEpoch(3);
+    original.end(2, !committed);
+    original.put(&[6, 7, 8]);
+    let home = store_trimmed_later(&original, trim).await;
+
+    let remote = connect(&home).log(restored.log.clone());
+    let caught_up = remote.catch_up(LeaderEpoch(4), u64::MAX).await;
+    if own_end == trim {
+        let error = caught_up.unwrap_err();
+        assert!(!error.is_loss() && error.to_string().contains("other records"), "{case}: {error}");
+        return assert_eq!(restored.log.end_offset().0, own_end, "{case}");
+    }
+    assert!(caught_up.unwrap().is_none(), "{case}");
+    restored.log.set_high_watermark(restored.log.end_offset());
+    // The store has no record of the first transaction, which therefore counts as aborted.
+    let expected = Vec::from_iter((0..1).chain(2..own_end).chain(trim.max(6)..10));
+    assert_eq!(restored.visible(i64::MAX), expected, "{case}");
+
+    lead(&remote, &OFFLOADING, 4).await;
+    let mut offloaded = committed_offsets(&restored, &remote).await;
+    // The segment that the trim ends in now counts as a copy of the gap, so its committed records may return.
+    offloaded.retain(|offset| {
+        let is_committed = *offset == 6 || (*offset == 4 && !committed);
+        !(is_committed && (own_end..trim).contains(offset))
+    });
+    assert_eq!(offloaded, expected, "{case}, after offloading");
+}
+
+#[tokio::test]
+async fn a_log_that_overlaps_the_first_later_batch_is_refused_unchanged() {
+    for uploads_first in [false, true] {
+        let (machine, _entered) = Machine::enter();
+        let mut original = Replica::new(&machine, config(SMALL, false));
+        original.put(&[0]);
+        let restored = original.copy();
+        restored.send(0, 0, &[1, 2, 3, 4]);
+        original.epoch = LeaderEpoch(1);
+        original.put(&[1]);
+        original.send(0, 0, &[2, 3, 4, 5, 6, 7]);
+        original.put(&[8, 9, 10]);
+        let home = if uploads_first {
+            store_trimmed_later(&original, 6).await
+        } else {
+            trimmed_store(&original, 6).await
+        };
+        let remote = connect(&home).log(restored.log.clone());
+        let error = remote.catch_up(LeaderEpoch(2), u64::MAX).await.unwrap_err();
+        assert!(!error.is_loss() && error.to_string().contains("other records"), "{error}");
+        restored.log.set_high_watermark(restored.log.end_offset());
+        assert_eq!(restored.visible(i64::MAX), [0, 1, 2, 3, 4], "{uploads_first}");
+    }
+}
+
+#[tokio::test]
+async fn a_trimmed_batch_that_overlaps_the_log_keeps_no_later_one_out() {
+    let (machine, _entered) = Machine::enter();
+    let mut original = Replica::new(&machine, config(LARGE, false));
+    original.put(&[0]);
+    let restored = original.copy();
+    restored.put(&[1, 2, 3]);
+    original.epoch = LeaderEpoch(1);
+    original.put(&[1]);
+    original.send(0, 0, &[2, 3, 4, 5]);
+    original.put(&[0; 150]);
+    // No manifest then has the epoch of the restored log's last offset.
+    original.log.set_start_offset(Offset(4)).await.unwrap();
+    let home = store_trimmed_later(&original, 6).await;
+    original.put(&[0; 150]);
+    lead(&connect(&home).log(original.log.clone()), &OFFLOADING, 1).await;
+
+    let remote = connect(&home).log(restored.log.clone());
+    assert!(remote.catch_up(LeaderEpoch(2), u64::MAX).await.unwrap().is_none());
+    restored.log.set_high_watermark(restored.log.end_offset());
+    assert_eq!(restored.visible(8), [0, 1, 2, 3, 6, 7]);
+}
+
+#[tokio::test]
+async fn trimmed_records_that_do_not_fit_keep_no_later_one_out() {
+    let (machine, _entered) = Machine::enter();
+    let original = Replica::new(&machine, config(LARGE, false));
+    original.put(&[0]);
+    let restored = original.copy();
+    original.put(&[0; 150]);
+    let home = store_trimmed_later(&original, 100).await;
+    original.put(&[0; 150]);
+    lead(&connect(&home).log(original.log.clone()), &OFFLOADING, 0).await;
+
+    let end = connect(&home).inspect(original.log.topic_id(), 0).await.unwrap().unwrap().history.end.0;
+    let room_bytes = (end as u64 - 90) * batch(0, 0, &[0], Some(b"8 bytes.")).len() as u64;
+    let remote = connect(&home).log(restored.log.clone());
+    assert!(remote.catch_up(LeaderEpoch(1), room_bytes).await.unwrap().is_none());
+    restored.log.set_high_watermark(restored.log.end_offset());
+    assert_eq!(restored.visible(i64::MAX), Vec::from_iter((0..1).chain(100..end)));
 }
 
 #[tokio::test]

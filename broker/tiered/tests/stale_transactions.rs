@@ -8,9 +8,9 @@ use tiered::Policy;
 use wire::ids::{LeaderEpoch, Offset};
 
 use crate::machine::Machine;
-use crate::remote_log::{OFFLOADING, connect, open_store};
+use crate::remote_log::{OFFLOADING, connect, find, open_store};
 use crate::replica::*;
-use crate::restores::lead;
+use crate::restores::{committed_offsets, lead};
 
 /// Each step takes one offset. The producer's open transaction ends if `ends`, and otherwise it sends a record. Producer
 /// 0 has no transactions.
@@ -72,7 +72,7 @@ async fn run(Case { steps, copy_end, trim, uploads_before_trim }: Case) {
     let mut model = Model::default();
     let (earlier, later) = steps.split_at(copy_end as usize);
     earlier.iter().for_each(|step| model.apply(&original, *step));
-    let copy = original.copy();
+    let mut copy = original.copy();
     later.iter().for_each(|step| model.apply(&original, *step));
     let copying = Policy { local_retention_bytes: None, ..OFFLOADING };
     if uploads_before_trim {
@@ -85,8 +85,12 @@ async fn run(Case { steps, copy_end, trim, uploads_before_trim }: Case) {
     // Without a segment, nothing shows that the copy belongs to the store's history.
     let stored_end = stored.filter(|it| !it.epochs.is_empty()).map_or(0, |it| it.end.0);
     let open_count = open_transactions(&copy).await.len() as i64;
-    let lacks_offsets_for_markers = copy_end < trim && trim - copy_end < open_count;
-    match connect(&home).log(copy.log.clone()).catch_up(LeaderEpoch(1), u64::MAX).await {
+    // A segment has two offsets, and stays in the store if the trim ends in it.
+    let keeps_trimmed = find(home.path(), &format!("{:020}_{:020}_", trim + 1, trim - 1)).is_some();
+    let is_too_short = |gap_end: i64| copy_end < gap_end && gap_end - copy_end < open_count;
+    let lacks_offsets_for_markers = is_too_short(trim);
+    let remote = connect(&home).log(copy.log.clone());
+    match remote.catch_up(LeaderEpoch(1), u64::MAX).await {
         Ok(None) => {}
         Ok(Some(restart)) => {
             assert!(trim.min(copy_end) == 0 || lacks_offsets_for_markers, "local records are given up");
@@ -101,6 +105,7 @@ async fn run(Case { steps, copy_end, trim, uploads_before_trim }: Case) {
         }
     }
 
+    copy.epoch = LeaderEpoch(1);
     // The coordinator ends the transactions that it still has. Any other marker would be that of a later one.
     for (producer, start) in open_transactions(&copy).await {
         let is_undecided = model.open.get(&producer).is_some_and(|(first, _)| *first <= start);
@@ -112,6 +117,13 @@ async fn run(Case { steps, copy_end, trim, uploads_before_trim }: Case) {
     copy.log.set_high_watermark(copy.log.end_offset());
     let mut visible = copy.visible(i64::MAX);
     assert!(visible.iter().all(|offset| model.committed.contains(offset)), "{visible:?} has aborted records");
+    lead(&remote, &OFFLOADING, 1).await;
+    let mut offloaded = committed_offsets(&copy, &remote).await;
+    // The log had to leave that record out for its markers, and now gets it from the store.
+    if keeps_trimmed && is_too_short(trim - 1) && model.committed.contains(&(trim - 1)) {
+        offloaded.retain(|offset| *offset != trim - 1);
+    }
+    assert_eq!(offloaded, visible, "after offloading");
     visible.retain(|offset| *offset >= trim);
     model.committed.retain(|offset| (trim..copy_end.max(stored_end)).contains(offset));
     assert_eq!(visible, model.committed);

@@ -26,7 +26,7 @@ impl RemoteLog {
     /// records that the store has deleted on purpose, provided that it still knows them to be of its own history.
     ///
     /// # Errors
-    /// When the store or an append fails, or the later records must be appended and do not fit. The log then has its
+    /// When the store or an append fails, or the later records must be appended and cannot be. The log then has its
     /// own records, and any part of the later ones that leaves no transaction open.
     pub async fn catch_up(
         &self,
@@ -39,8 +39,7 @@ impl RemoteLog {
             return Ok(None);
         };
         let history = stored.history;
-        let own_epoch = own.epoch_at(own.end.plus(-1));
-        let agrees = own.epochs.is_empty() || history.ends_with(own.end, own_epoch);
+        let agrees = own.epochs.is_empty() || history.ends_with(own.end, own.epoch_at(own.end.plus(-1)));
         // Any other remote log is a history that the partition has left.
         if own.end < history.end && !agrees && !may_precede(&own, &history) {
             let partition = self.log.topic_partition();
@@ -59,16 +58,23 @@ impl RemoteLog {
         let copies = self.intact_spans(&mut catalog, &history, kept_start..own.end).await?;
         let has_copies = agrees && copies.last().map_or(kept_start, |span| span.offsets.end) >= own.end;
         if !has_copies || kept_start > own.local_start {
-            let mut spans = if later.is_empty() {
-                Vec::new()
-            } else {
-                self.undeleted_spans(&mut catalog, &history, own.end..deleted_end, own_epoch).await?
-            };
-            spans.extend(later);
-            let later_bytes: u64 = spans.iter().map(Span::size_bytes).sum();
+            let later_bytes: u64 = later.iter().map(Span::size_bytes).sum();
             let obstacle = if later_bytes > room_bytes {
                 format!("the {later_bytes} bytes of later records do not fit on the disk")
+            } else if !agrees && self.conflicts_with(&later).await? {
+                "the first later segment has other records at their offsets".to_owned()
             } else {
+                let own_epoch = own.epoch_at(own.end.plus(-1));
+                let mut spans =
+                    self.undeleted_spans(&mut catalog, &history, own.end..deleted_end, own_epoch).await?;
+                let trimmed_bytes: u64 = spans.iter().map(Span::size_bytes).sum();
+                if later.is_empty()
+                    || trimmed_bytes > room_bytes - later_bytes
+                    || (!agrees && self.has_diverged_from(&spans).await?)
+                {
+                    spans.clear();
+                }
+                spans.extend(later);
                 let mut open = self.open_transactions(&mut catalog, &history, deleted_end).await?;
                 if self.append_all(spans, deleted_end, stored.last_epoch, &mut open).await? {
                     return self.end_transactions(&open, epoch).await.map(|()| None);
@@ -91,7 +97,7 @@ impl RemoteLog {
     }
 
     /// The spans that cover `offsets` and have all their objects, up to the first offset that has no such copy.
-    async fn intact_spans(
+    pub(super) async fn intact_spans(
         &self,
         catalog: &mut Catalog,
         history: &History,
@@ -121,50 +127,8 @@ impl RemoteLog {
         }
     }
 
-    /// The spans of the `deleted` records that the store still has, without any of an earlier epoch than `epoch`.
-    ///
-    /// A trim leaves the segment that it ends in, and the deletion of the others may be unfinished. They count as copies
-    /// of the log once it has the later records, so the log must not differ from them.
-    pub(super) async fn undeleted_spans(
-        &self,
-        catalog: &mut Catalog,
-        stored: &History,
-        deleted: Range<Offset>,
-        epoch: LeaderEpoch,
-    ) -> Result<Vec<Span>, RemoteError> {
-        let mut spans = Vec::new();
-        let Some(&(_, known_from)) = stored.epochs.first().filter(|_| !deleted.is_empty()) else {
-            return Ok(spans);
-        };
-        // The store's history may begin at a trim.
-        let mut epochs = self.log.history().epochs;
-        epochs.retain(|(_, start)| *start < known_from);
-        epochs.extend(&stored.epochs);
-        let history = History { start: deleted.start, epochs, ..*stored };
-        self.tier.load_doubtful_epochs(&self.paths, catalog, &history).await?;
-
-        let mut from = deleted.start;
-        loop {
-            let next = catalog.spans(from, &history).next();
-            from = next.map_or(deleted.end, |span| span.offsets.start);
-            if from >= deleted.end {
-                return Ok(spans);
-            }
-            for Span { segment, offsets } in self.intact_spans(catalog, &history, from..deleted.end).await? {
-                from = offsets.end;
-                let epochs = self.manifest(&segment).await?.epochs();
-                if let Some(&(_, start)) = epochs.iter().find(|(other, _)| *other >= epoch) {
-                    spans.push(Span {
-                        segment,
-                        offsets: offsets.start.max(start)..offsets.end.min(deleted.end),
-                    });
-                }
-            }
-        }
-    }
-
-    /// Appends `spans`, up to any damaged record from `deleted_end` on. Returns false if a gap between them has too few
-    /// offsets for the markers of the open transactions.
+    /// Appends `spans`, up to any damaged record from `deleted_end` on. Returns false if the gap before that offset is
+    /// too short for the markers of the open transactions.
     async fn append_all(
         &self,
         spans: Vec<Span>,
@@ -183,6 +147,8 @@ impl RemoteLog {
             };
             match append.await {
                 Ok(true) => reached = offsets.end,
+                // The gap before the next span is longer.
+                Ok(false) if offsets.start < deleted_end => {}
                 Err(error) if error.is_loss() && offsets.start < deleted_end => {}
                 Err(error) if error.is_loss() => break,
                 unfinished => {

@@ -11,6 +11,7 @@ mod read;
 mod restart;
 mod search;
 mod transactions;
+mod trimmed;
 mod upload;
 
 use std::sync::Arc;

@@ -1,0 +1,91 @@
+//! Compares a stale or restored log with what the store still has of its trimmed records.
+
+use std::ops::Range;
+
+use storage::History;
+use wire::batch::Batches;
+use wire::ids::{LeaderEpoch, Offset};
+
+use super::RemoteLog;
+use crate::RemoteError;
+use crate::catalog::{Catalog, Span};
+
+impl RemoteLog {
+    /// Whether `spans`, which begin at or after the log's end, belong to another history than its last record.
+    ///
+    /// That is no reason to truncate the log: after a restore, it may have committed records in the lower epoch.
+    pub(super) async fn has_diverged_from(&self, spans: &[Span]) -> Result<bool, RemoteError> {
+        let Some(first) = spans.first() else { return Ok(false) };
+        let own = self.log.history();
+        let last = own.end.plus(-1);
+        // The partition's history may begin after that record, but an older manifest can still have its epoch.
+        let theirs = self.manifest(&first.segment).await?.epochs();
+        match theirs.iter().rfind(|(_, start)| *start <= last) {
+            Some((epoch, _)) if *epoch != own.epoch_at(last) => Ok(true),
+            _ => self.overlaps(spans).await,
+        }
+    }
+
+    /// Whether the first segment of `later` has other records than the log at the same offsets. Once the log had
+    /// `later`, that whole segment would count as its copy, and offloading would replace its own records.
+    pub(super) async fn conflicts_with(&self, later: &[Span]) -> Result<bool, RemoteError> {
+        if later.first().is_some_and(|span| span.segment.base < self.log.end_offset()) {
+            self.has_diverged_from(later).await
+        } else {
+            self.overlaps(later).await
+        }
+    }
+
+    /// Whether the first batch of `spans` begins before the log's end.
+    async fn overlaps(&self, spans: &[Span]) -> Result<bool, RemoteError> {
+        let Some(first) = spans.iter().find(|span| !span.offsets.is_empty()) else { return Ok(false) };
+        let batches = match self.read_span(first.clone(), 1).await {
+            Err(error) if error.is_loss() => return Ok(false),
+            records => records?.batches,
+        };
+        let first_batch = Batches::new(batches).find_map(Result::ok);
+        Ok(first_batch.is_some_and(|batch| batch.header.base_offset < self.log.end_offset()))
+    }
+
+    /// The spans of the `deleted` records that the store still has, without any of an earlier epoch than `epoch`.
+    ///
+    /// A trim leaves the segment that it ends in, and the deletion of the others may be unfinished. They count as copies
+    /// of the log once it has the later records, so the log must not differ from them.
+    pub(super) async fn undeleted_spans(
+        &self,
+        catalog: &mut Catalog,
+        stored: &History,
+        deleted: Range<Offset>,
+        epoch: LeaderEpoch,
+    ) -> Result<Vec<Span>, RemoteError> {
+        let mut spans = Vec::new();
+        let Some(&(_, known_from)) = stored.epochs.first().filter(|_| !deleted.is_empty()) else {
+            return Ok(spans);
+        };
+        // The store's history may begin at a trim.
+        let mut epochs = self.log.history().epochs;
+        epochs.retain(|(_, start)| *start < known_from);
+        epochs.extend(&stored.epochs);
+        let history = History { start: deleted.start, epochs, ..*stored };
+        self.tier.load_doubtful_epochs(&self.paths, catalog, &history).await?;
+
+        let mut from = deleted.start;
+        loop {
+            let next = catalog.spans(from, &history).next();
+            from = next.map_or(deleted.end, |span| span.offsets.start);
+            if from >= deleted.end {
+                return Ok(spans);
+            }
+            for Span { segment, offsets } in self.intact_spans(catalog, &history, from..deleted.end).await? {
+                from = offsets.end;
+                let epochs = self.manifest(&segment).await?.epochs();
+                if let Some(&(_, start)) = epochs.iter().find(|(other, _)| *other >= epoch) {
+                    spans.push(Span {
+                        segment,
+                        offsets: offsets.start.max(start)..offsets.end.min(deleted.end),
+                    });
+                }
+            }
+        }
+    }
+}
