@@ -367,6 +367,80 @@ async fn catch_up_with_tail(tail_epoch: LeaderEpoch, tail_length: usize, committ
     assert_eq!(offloaded, expected, "{case}, after offloading");
 }
 
+/// The coordinator may still commit a transaction that began after a restore.
+#[tokio::test]
+async fn an_open_transaction_of_another_history_is_not_aborted() {
+    let (machine, _entered) = Machine::enter();
+    let mut original = Replica::new(&machine, config(SMALL, false));
+    original.put(&[0, 1]);
+    let mut restored = original.copy();
+    restored.epoch = LeaderEpoch(1);
+    restored.send(2, 0, &[2]);
+    original.epoch = LeaderEpoch(2);
+    original.put(&[2, 3, 4, 5, 6, 7, 8]);
+    let home = store_trimmed_later(&original, 6).await;
+
+    let error =
+        connect(&home).log(restored.log.clone()).catch_up(LeaderEpoch(3), u64::MAX).await.unwrap_err();
+    assert!(!error.is_loss() && error.to_string().contains("other records"), "{error}");
+    restored.end(2, true);
+    restored.log.set_high_watermark(restored.log.end_offset());
+    assert_eq!(restored.visible(i64::MAX), [0, 1, 2]);
+}
+
+/// The first restore uploads a segment with a gap, which may hide the marker of the second one's open transaction.
+#[tokio::test]
+async fn a_second_restore_shows_no_aborted_record() {
+    for (older_end, newer_end) in [(1, 3), (3, 3), (4, 3), (5, 4), (1, 5)] {
+        let case = format!("backups to {older_end} and {newer_end}");
+        let (machine, _entered) = Machine::enter();
+        let original = Replica::new(&machine, config(LARGE, false));
+        let (mut older, mut newer) = (original.copy(), original.copy());
+        for offset in 0..13 {
+            match offset {
+                2 => drop(original.send(2, 0, &[0])),
+                6 => original.end(2, false),
+                11 => drop(original.send(2, 1, &[0])),
+                12 => original.end(2, true),
+                _ => original.put(&[0]),
+            }
+            if offset + 1 == older_end {
+                older = original.copy();
+            }
+            if offset + 1 == newer_end {
+                newer = original.copy();
+            }
+        }
+        original.put(&[0; 150]);
+        catch_up_after_trim(&older, &original, 10).await;
+        older.epoch = LeaderEpoch(1);
+        older.put(&[0; 150]);
+        let home = store_trimmed_later(&older, 10).await;
+
+        let remote = connect(&home).log(newer.log.clone());
+        assert!(remote.catch_up(LeaderEpoch(2), u64::MAX).await.expect(&case).is_none(), "{case}");
+        newer.log.set_high_watermark(newer.log.end_offset());
+        let visible = newer.visible(14);
+        assert!(!visible.contains(&2) && visible.ends_with(&[10, 11, 13]), "{case}: {visible:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_batch_that_a_trim_has_cut_is_appended_once() {
+    let (machine, _entered) = Machine::enter();
+    let original = Replica::new(&machine, config(LARGE, false));
+    original.put(&[0]);
+    let restored = original.copy();
+    original.put(&[1]);
+    original.send(0, 0, &[2, 3, 4, 5]);
+    original.put(&[0; 150]);
+    let home = store_trimmed_later(&original, 4).await;
+
+    let remote = connect(&home).log(restored.log.clone());
+    assert!(remote.catch_up(LeaderEpoch(1), u64::MAX).await.unwrap().is_none());
+    assert_eq!(restored.visible(8), Vec::from_iter(0..8));
+}
+
 #[tokio::test]
 async fn a_log_that_overlaps_the_first_later_batch_is_refused_unchanged() {
     for uploads_first in [false, true] {

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use storage::{History, ProducerSnapshot};
-use wire::batch::Batches;
+use wire::batch::{Batch, Batches};
 use wire::ids::{LeaderEpoch, Offset};
 
 use super::transactions::{Transactions, may_precede};
@@ -62,7 +63,7 @@ impl RemoteLog {
             let obstacle = if later_bytes > room_bytes {
                 format!("the {later_bytes} bytes of later records do not fit on the disk")
             } else if !agrees && self.conflicts_with(&later).await? {
-                "the first later segment has other records at their offsets".to_owned()
+                "the store has had other records at their offsets".to_owned()
             } else {
                 let own_epoch = own.epoch_at(own.end.plus(-1));
                 let mut spans =
@@ -136,20 +137,13 @@ impl RemoteLog {
         last_epoch: LeaderEpoch,
         transactions: &mut Transactions,
     ) -> Result<bool, RemoteError> {
-        let mut reached = self.log.end_offset();
-        for span in spans.into_iter().filter(|span| !span.offsets.is_empty()) {
-            let offsets = span.offsets.clone();
-            let append = async {
-                if reached < offsets.start && !self.end_before(&span, transactions).await? {
-                    return Ok(false);
-                }
-                self.append(span, last_epoch, transactions).await.map(|()| true)
-            };
-            match append.await {
-                Ok(true) => reached = offsets.end,
+        for span in spans {
+            let is_trimmed = span.offsets.start < deleted_end;
+            match self.append(span, deleted_end, last_epoch, transactions).await {
+                Ok(true) => {}
                 // The gap before the next span is longer.
-                Ok(false) if offsets.start < deleted_end => {}
-                Err(error) if error.is_loss() && offsets.start < deleted_end => {}
+                Ok(false) if is_trimmed => {}
+                Err(error) if error.is_loss() && is_trimmed => {}
                 Err(error) if error.is_loss() => break,
                 unfinished => {
                     // Markers would take the offsets of records that a later attempt can still append.
@@ -161,24 +155,47 @@ impl RemoteLog {
         Ok(true)
     }
 
+    /// Returns false, and stops, at a gap before `deleted_end` that is too short for the open transactions' markers.
     async fn append(
         &self,
         mut span: Span,
+        deleted_end: Offset,
         last_epoch: LeaderEpoch,
         transactions: &mut Transactions,
-    ) -> Result<(), RemoteError> {
+    ) -> Result<bool, RemoteError> {
         while !span.offsets.is_empty() {
             let records = self.read_span(span.clone(), READ_BYTES).await?;
-            if !records.batches.is_empty() {
-                self.log.append_follower(records.batches.clone(), last_epoch).await?;
+            // A segment that was uploaded after an earlier restore can have such a gap anywhere.
+            for (base, batches) in split_at_gaps(&records.batches, deleted_end) {
+                if self.log.end_offset() < deleted_end && !self.end_before(base, transactions).await? {
+                    return Ok(false);
+                }
+                self.log.append_follower(batches.clone(), last_epoch).await?;
                 // Only committed records are uploaded.
                 self.log.set_high_watermark(self.log.end_offset());
-            }
-            for batch in Batches::new(records.batches).map_while(Result::ok) {
-                transactions.add(&batch.header, &records.aborted);
+                for batch in Batches::new(batches).map_while(Result::ok) {
+                    transactions.add(&batch.header, &records.aborted);
+                }
             }
             span.offsets.start = records.next_offset;
         }
-        Ok(())
+        Ok(true)
     }
+}
+
+/// Splits `batches` at each gap that begins before `limit`. Each part comes with its first offset.
+fn split_at_gaps(batches: &Bytes, limit: Offset) -> Vec<(Offset, Bytes)> {
+    let mut parts: Vec<(Offset, Range<usize>)> = Vec::new();
+    let (mut position, mut next) = (0, limit);
+    for Batch { header, bytes } in Batches::new(batches.clone()).map_while(Result::ok) {
+        if parts.is_empty() || next < header.base_offset.min(limit) {
+            if let Some((_, previous)) = parts.last_mut() {
+                previous.end = position;
+            }
+            parts.push((header.base_offset, position..batches.len()));
+        }
+        position += bytes.len();
+        next = header.next_offset();
+    }
+    parts.into_iter().map(|(base, range)| (base, batches.slice(range))).collect()
 }

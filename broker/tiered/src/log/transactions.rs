@@ -146,17 +146,14 @@ impl RemoteLog {
         Ok(None)
     }
 
-    /// Ends the open transactions, at offsets of the deleted records before `span`. Their markers may be among those,
+    /// Ends the open transactions, at offsets of the deleted records before `gap_end`. Their markers may be among those,
     /// and a producer's later commit must not apply to them. It aborts those whose outcome is unknown. Returns false,
     /// and ends none, if there are too few offsets.
     pub(super) async fn end_before(
         &self,
-        span: &Span,
+        gap_end: Offset,
         transactions: &mut Transactions,
     ) -> Result<bool, RemoteError> {
-        let records = self.read_span(span.clone(), 1).await?;
-        let first = Batches::new(records.batches).find_map(Result::ok);
-        let gap_end = first.map_or(span.offsets.start, |batch| batch.header.base_offset);
         let end = self.log.end_offset();
         if gap_end <= end {
             return Ok(true);
@@ -193,7 +190,7 @@ impl RemoteLog {
     }
 
     /// The producers that have an open transaction.
-    async fn open_producers(&self) -> Result<Vec<(ProducerId, Producer)>, RemoteError> {
+    pub(super) async fn open_producers(&self) -> Result<Vec<(ProducerId, Producer)>, RemoteError> {
         let mut producers = self.log.active_producers().await?;
         producers.retain(|(_, producer)| producer.transaction_start.is_some());
         Ok(producers)

@@ -16,24 +16,33 @@ impl RemoteLog {
     /// That is no reason to truncate the log: after a restore, it may have committed records in the lower epoch.
     pub(super) async fn has_diverged_from(&self, spans: &[Span]) -> Result<bool, RemoteError> {
         let Some(first) = spans.first() else { return Ok(false) };
-        let own = self.log.history();
-        let last = own.end.plus(-1);
-        // The partition's history may begin after that record, but an older manifest can still have its epoch.
-        let theirs = self.manifest(&first.segment).await?.epochs();
-        match theirs.iter().rfind(|(_, start)| *start <= last) {
-            Some((epoch, _)) if *epoch != own.epoch_at(last) => Ok(true),
-            _ => self.overlaps(spans).await,
-        }
+        Ok(self.differs_at(first, self.log.end_offset().plus(-1)).await? || self.overlaps(spans).await?)
     }
 
-    /// Whether the first segment of `later` has other records than the log at the same offsets. Once the log had
-    /// `later`, that whole segment would count as its copy, and offloading would replace its own records.
+    /// Whether taking over `later` could cost a record that the log has committed in another history.
     pub(super) async fn conflicts_with(&self, later: &[Span]) -> Result<bool, RemoteError> {
-        if later.first().is_some_and(|span| span.segment.base < self.log.end_offset()) {
-            self.has_diverged_from(later).await
-        } else {
-            self.overlaps(later).await
+        let Some(first) = later.first() else { return Ok(false) };
+        let end = self.log.end_offset();
+        // That whole segment would count as a copy of the log, and offloading would replace the log's own records.
+        if first.segment.base < end && self.differs_at(first, end.plus(-1)).await? {
+            return Ok(true);
         }
+        // The transaction would be aborted, although its coordinator may still commit it.
+        let open = self.open_producers().await?;
+        if let Some(last) = open.iter().filter_map(|(_, producer)| producer.last_offset()).max()
+            && self.differs_at(first, last).await?
+        {
+            return Ok(true);
+        }
+        self.overlaps(later).await
+    }
+
+    /// Whether the manifest of `span` has another epoch at `offset` than the log. The partition's history may begin
+    /// after that offset, but a manifest from before the trim still has its epoch.
+    async fn differs_at(&self, span: &Span, offset: Offset) -> Result<bool, RemoteError> {
+        let theirs = self.manifest(&span.segment).await?.epochs();
+        let entry = theirs.iter().rfind(|(_, start)| *start <= offset);
+        Ok(entry.is_some_and(|(epoch, _)| *epoch != self.log.history().epoch_at(offset)))
     }
 
     /// Whether the first batch of `spans` begins before the log's end.
