@@ -280,7 +280,7 @@ async fn offloading_changes_no_record_of_a_log_that_ended_among_deleted_ones() {
 }
 
 /// A store that has the records of `original`, and was then trimmed. Its last manifest has no epoch before `trim`.
-async fn store_trimmed_later(original: &Replica, trim: i64) -> tempfile::TempDir {
+pub(crate) async fn store_trimmed_later(original: &Replica, trim: i64) -> tempfile::TempDir {
     let (home, tier) = open_store();
     let remote = tier.log(original.log.clone());
     lead(&remote, &OFFLOADING, original.epoch.0).await;

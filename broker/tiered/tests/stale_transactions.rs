@@ -1,6 +1,8 @@
 //! A copy of a log from any point of a generated history of transactions catches up from the store.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::Range;
 
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
@@ -10,7 +12,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use crate::machine::Machine;
 use crate::remote_log::{OFFLOADING, connect, find, open_store};
 use crate::replica::*;
-use crate::restores::{committed_offsets, lead};
+use crate::restores::{committed_offsets, lead, store_trimmed_later};
 
 /// Each step takes one offset. The producer's open transaction ends if `ends`, and otherwise it sends a record. Producer
 /// 0 has no transactions.
@@ -31,10 +33,13 @@ struct Case {
     uploads_before_trim: bool,
 }
 
-fn cases() -> impl Strategy<Value = Case> {
+fn steps(count: Range<usize>) -> impl Strategy<Value = Vec<Step>> {
     let step = (prop::sample::select(&[0, 2, 3, 4][..]), any::<bool>(), any::<bool>());
-    let step = step.prop_map(|(producer, ends, commits)| Step { producer, ends, commits });
-    (prop::collection::vec(step, 2..14), any::<bool>()).prop_flat_map(|(steps, uploads_before_trim)| {
+    prop::collection::vec(step.prop_map(|(producer, ends, commits)| Step { producer, ends, commits }), count)
+}
+
+fn cases() -> impl Strategy<Value = Case> {
+    (steps(2..14), any::<bool>()).prop_flat_map(|(steps, uploads_before_trim)| {
         let end = steps.len() as i64;
         let case = move |(copy_end, trim)| Case { steps: steps.clone(), copy_end, trim, uploads_before_trim };
         (0..=end, 0..=end).prop_map(case)
@@ -42,7 +47,7 @@ fn cases() -> impl Strategy<Value = Case> {
 }
 
 /// What the producers did.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Model {
     sequences: BTreeMap<i64, i32>,
     /// The first offset and the outcome of each open transaction, by producer.
@@ -129,13 +134,69 @@ async fn run(Case { steps, copy_end, trim, uploads_before_trim }: Case) {
     assert_eq!(visible, model.committed);
 }
 
+/// A leader crashes with records that no follower has, and is elected again after its successor was trimmed past them.
+#[derive(Clone, Debug)]
+struct Crash {
+    replicated: Vec<Step>,
+    unreplicated: Vec<Step>,
+    later: Vec<Step>,
+    /// The offsets between the crashed leader's end and the trim. They suffice for every producer's marker.
+    gap: i64,
+}
+
+fn crashes() -> impl Strategy<Value = Crash> {
+    (steps(1..6), steps(1..4), steps(0..14), 3..7i64)
+        .prop_map(|(replicated, unreplicated, later, gap)| Crash { replicated, unreplicated, later, gap })
+}
+
+async fn run_crash(Crash { replicated, unreplicated, later, gap }: Crash) {
+    let (machine, _entered) = Machine::enter();
+    let mut successor = Replica::new(&machine, config(SMALL, false));
+    let mut model = Model::default();
+    replicated.iter().for_each(|step| model.apply(&successor, *step));
+    let mut crashed = successor.copy();
+    let mut crashed_model = model.clone();
+    // No transaction that begins there is committed, because its records are not acknowledged.
+    unreplicated.iter().for_each(|step| crashed_model.apply(&crashed, Step { commits: false, ..*step }));
+    let crashed_end = crashed.log.end_offset().0;
+    let trim = crashed_end + gap;
+
+    successor.epoch = LeaderEpoch(1);
+    later.iter().for_each(|step| model.apply(&successor, *step));
+    for (producer, (_, committed)) in std::mem::take(&mut model.open) {
+        successor.end(producer, committed);
+    }
+    while successor.log.end_offset().0 < trim + 4 {
+        model.apply(&successor, Step { producer: 0, ends: false, commits: true });
+    }
+    let uploaded_end = successor.log.end_offset().0;
+    let home = store_trimmed_later(&successor, trim).await;
+
+    let remote = connect(&home).log(crashed.log.clone());
+    assert!(remote.catch_up(LeaderEpoch(2), u64::MAX).await.unwrap().is_none());
+    assert_eq!(open_transactions(&crashed).await, []);
+    crashed.epoch = LeaderEpoch(2);
+    crashed.log.set_high_watermark(crashed.log.end_offset());
+    let local = crashed.visible(i64::MAX);
+    lead(&remote, &OFFLOADING, 2).await;
+    let expected = Vec::from_iter(model.committed.iter().copied().filter(|offset| *offset >= trim));
+    for mut visible in [local, committed_offsets(&crashed, &remote).await] {
+        for offset in visible.iter().filter(|offset| **offset < trim) {
+            let writer = if *offset < crashed_end { &crashed_model } else { &model };
+            assert!(writer.committed.contains(offset), "{offset} is aborted");
+        }
+        visible.retain(|offset| (trim..uploaded_end).contains(offset));
+        assert_eq!(visible, expected);
+    }
+}
+
 /// The producer and the first offset of each.
 async fn open_transactions(replica: &Replica) -> Vec<(i64, i64)> {
     let producers = replica.log.active_producers().await.unwrap().into_iter();
     producers.filter_map(|(id, producer)| Some((id.0, producer.transaction_start?.0))).collect()
 }
 
-fn runs(count: u32, rng_seed: RngSeed) {
+fn runs<C: Debug>(count: u32, rng_seed: RngSeed, cases: impl Strategy<Value = C>, run: impl AsyncFn(C)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let config = ProptestConfig {
         cases: count,
@@ -148,16 +209,27 @@ fn runs(count: u32, rng_seed: RngSeed) {
         runtime.block_on(run(case));
         Ok(())
     };
-    TestRunner::new(config).run(&cases(), test).unwrap();
+    TestRunner::new(config).run(&cases, test).unwrap();
 }
 
 #[test]
 fn transactions_end_as_in_the_original() {
-    runs(300, RngSeed::Fixed(1));
+    runs(300, RngSeed::Fixed(1), cases(), run);
 }
 
 #[test]
 #[ignore = "long"]
 fn soak_transactions_end_as_in_the_original() {
-    runs(5000, RngSeed::Random);
+    runs(5000, RngSeed::Random, cases(), run);
+}
+
+#[test]
+fn a_crashed_leader_takes_over_the_records_after_a_trim() {
+    runs(150, RngSeed::Fixed(1), crashes(), run_crash);
+}
+
+#[test]
+#[ignore = "long"]
+fn soak_a_crashed_leader_takes_over_the_records_after_a_trim() {
+    runs(2000, RngSeed::Random, crashes(), run_crash);
 }

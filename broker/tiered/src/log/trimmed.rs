@@ -27,12 +27,14 @@ impl RemoteLog {
         if first.segment.base < end && self.differs_at(first, end.plus(-1)).await? {
             return Ok(true);
         }
-        // The transaction would be aborted, although its coordinator may still commit it.
-        let open = self.open_producers().await?;
-        if let Some(last) = open.iter().filter_map(|(_, producer)| producer.last_offset()).max()
-            && self.differs_at(first, last).await?
-        {
-            return Ok(true);
+        // The transaction would be aborted, although its coordinator may still commit it. Records of an epoch that
+        // the store also has are no loss: a later leader has replaced them, as after any crash of a leader.
+        for last in self.open_producers().await?.iter().filter_map(|(_, producer)| producer.last_offset()) {
+            let epoch = self.log.history().epoch_at(last);
+            let theirs = self.manifest(&first.segment).await?.epochs();
+            if self.differs_at(first, last).await? && theirs.iter().all(|(other, _)| *other != epoch) {
+                return Ok(true);
+            }
         }
         self.overlaps(later).await
     }
