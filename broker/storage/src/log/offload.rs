@@ -172,8 +172,10 @@ impl Log {
             self.sync_snapshot(history.end)?;
             {
                 let mut view = self.shared.write();
+                // The leader's start is the lower one if an unclean election has undone a trim.
+                let start = view.log_start().min(history.start);
                 view.epochs = Epochs::from_starts(&history.epochs);
-                view.trim_epochs();
+                view.epochs.advance_start(start);
             }
             self.epochs_changed = true;
             self.save_or_remove_epochs()?;
@@ -183,6 +185,9 @@ impl Log {
             self.drop_segments_keeping(Some(history.end), history.end, now_ms)?;
             self.snapshot = Some(history.end);
             self.shared.write().set_remote_start(history.start);
+            // The first epoch stores the log start offset, which may rise only now that the old records are gone.
+            self.epochs_changed |= self.shared.write().trim_epochs();
+            self.save_or_remove_epochs()?;
             self.producers = producers.clone();
             self.shared.write().transactions = State::of(producers.clone(), history.end).transactions;
             io::sync_dir(&self.dir)

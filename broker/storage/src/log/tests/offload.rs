@@ -166,6 +166,29 @@ fn a_follower_has_all_remote_records_or_none_whichever_call_of_its_restart_fails
     }
 }
 
+/// The leader's start is the lower one if an unclean election has undone a trim.
+#[test]
+fn a_restarted_follower_has_the_leaders_epochs_from_the_leaders_start() {
+    let epochs = vec![(LeaderEpoch(1), Offset(0)), (LeaderEpoch(6), Offset(2)), (LeaderEpoch(7), Offset(50))];
+    for local_start in [0, 4, 8] {
+        for (own_start, start) in (0..=8).flat_map(|own| [0, 1, 3, 60].map(|start| (own, Offset(start)))) {
+            let history = History { start, local_start: Offset(90), end: Offset(90), epochs: epochs.clone() };
+            let dir = in_memory();
+            let mut log = written(&dir);
+            log.offload(Offset(local_start), LeaderEpoch(local_start as i32 / 2)).unwrap();
+            log.save_start_offset(Offset(own_start)).unwrap();
+            log.continue_after(&history, &Producers::default(), NOW_MS).unwrap();
+
+            let described =
+                |it: &History| (it.start, Vec::from_iter((start.0..90).map(|at| it.epoch_at(Offset(at)))));
+            let case = format!("offloaded to {local_start}, trimmed to {own_start}, restarted at {start}");
+            assert_eq!(described(&log.reader().history()), described(&history), "{case}");
+            let offsets = log.reader().offsets();
+            assert_eq!(described(&recover(log, offsets).reader().history()), described(&history), "{case}");
+        }
+    }
+}
+
 #[test]
 fn a_local_start_file_that_is_deleted_from_an_open_log_is_written_again() {
     let dir = in_memory();
