@@ -111,6 +111,8 @@ async fn soak_retention_relieves_a_full_disk_with_10000_partitions() {
         let resource = AlterConfigsResource::default().with_resource_type(2).with_resource_name(name);
         let request = IncrementalAlterConfigsRequest::default()
             .with_resources(vec![resource.with_configs(vec![config])]);
+        // The first connection may have been idle for `connections.max.idle.ms`.
+        let client = Client::connect(address, "test").await.unwrap();
         assert_eq!(client.call(request).await.unwrap().responses[0].error_code, 0);
         until_reported(address, "the directory is online", |it| it["state"] == "online" && is_scaled(it))
             .await;
