@@ -214,7 +214,8 @@ impl ReplicaManager {
 
     /// Runs a task until the manager stops.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(task));
+        // Without the box, the wrapper would hold three copies of the task's state.
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(Box::pin(task)));
     }
 
     /// Looks up a replica by topic id, or by topic name if the id is nil.

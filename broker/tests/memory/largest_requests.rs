@@ -7,7 +7,8 @@ use broker::api::broker::Broker;
 use broker::network::{Service as _, element_charge};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{CreatePartitionsRequest, MetadataRequest};
+use kafka_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, MetadataRequest};
+use kafka_protocol::protocol::Request as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use uuid::Uuid;
@@ -73,6 +74,14 @@ async fn prepare(client: &Client) -> Uuid {
     id
 }
 
+/// Waits until the broker has started the replicas of new topics, which it may do before or after it responds.
+async fn await_leaders(client: &Client) {
+    let metadata = client.call(MetadataRequest::default().with_topics(None)).await.unwrap();
+    for topic in metadata.topics {
+        one_node::await_leader(client, &topic.name.unwrap()).await;
+    }
+}
+
 /// The frame with the longest array that is within the limit, and one that is beyond it.
 fn around_the_limit(schema: &Schema, filling: Filling) -> [Vec<u8>; 2] {
     let charge = |frame: &[u8]| {
@@ -123,8 +132,13 @@ async fn long_every_api_stays_within_its_charge() {
                 };
                 let [largest, beyond] = around_the_limit(&schema, filling);
                 let mut was_answered = false;
-                let peak_bytes =
-                    heap::peak_bytes(async { was_answered = is_answered(address, &largest).await }).await;
+                let peak_bytes = heap::peak_bytes(async {
+                    was_answered = is_answered(address, &largest).await;
+                    if api.key == CreateTopicsRequest::KEY {
+                        await_leaders(&client).await;
+                    }
+                })
+                .await;
                 most_bytes = most_bytes.max(peak_bytes);
                 if !was_answered || peak_bytes > CHARGE_BYTES_MAX || is_answered(address, &beyond).await {
                     failures.push(format!(

@@ -69,10 +69,11 @@ pub(crate) async fn create(client: &Client, topic: &'static str) -> TopicId {
 
 /// Waits until the broker serves a topic's first partition. As in Kafka, this happens slightly after the metadata
 /// first lists the broker as leader.
-pub(crate) async fn await_leader(client: &Client, topic: &'static str) {
+pub(crate) async fn await_leader(client: &Client, topic: &str) {
     const EARLIEST: i64 = -2;
     let partition = ListOffsetsPartition::default().with_timestamp(EARLIEST);
-    let topic = ListOffsetsTopic::default().with_name(text(topic)).with_partitions(vec![partition]);
+    let name = StrBytes::from_string(topic.to_owned()).into();
+    let topic = ListOffsetsTopic::default().with_name(name).with_partitions(vec![partition]);
     let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
     ask(client, request, |response| response.topics[0].partitions[0].error_code).await;
 }
