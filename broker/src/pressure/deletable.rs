@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use futures::future::join_all;
 use storage::{DirectoryStatus, FILES_PER_SEGMENT, LogManager, PartitionLog, PendingDeletions, State};
 use wire::ids::DirectoryId;
 
@@ -21,7 +22,12 @@ impl Pressure {
     /// wanted. Both may need disk I/O.
     pub(crate) async fn detailed_report(&self, wants_shortages: bool) -> PressureReport {
         let mut report = self.report();
-        let mut wanted = if wants_shortages { self.add_shortages(&mut report).await } else { HashMap::new() };
+        let mut wanted = HashMap::new();
+        if wants_shortages {
+            wanted = self.add_shortages(&mut report).await;
+            let others = report.directories.iter_mut().filter(|directory| directory.shortage.is_none());
+            join_all(others.map(|directory| self.update_usable_bytes(directory))).await;
+        }
         let statuses = self.logs.directories();
         for directory in report.directories.iter().filter(|it| it.is_saturated && !it.has_room_to_return) {
             let Some(status) = statuses.iter().find(|it| it.id == Some(directory.id)) else { continue };
@@ -38,6 +44,14 @@ impl Pressure {
                 !tokio::time::timeout_at(deadline, is_enough).await.unwrap_or(false);
         }
         report
+    }
+
+    /// Measures a directory that may get a replica, because the last sample may lack one that has just arrived.
+    async fn update_usable_bytes(&self, directory: &mut DirectoryPressure) {
+        let measure = self.logs.measure_usable_bytes(directory.id);
+        if let Ok(Some(usable_bytes)) = tokio::time::timeout(MEASURE_TIMEOUT, measure).await {
+            directory.usable_bytes = usable_bytes;
+        }
     }
 
     /// Fills in the shortage of each directory that is saturated, past its high watermark or catching up. Returns the

@@ -181,9 +181,14 @@ impl DirectoryPressure {
         self.inodes.is_some_and(|inodes| inodes.is_short)
     }
 
+    pub(crate) fn latest_usable_bytes(&self) -> u64 {
+        self.shortage.and_then(|it| it.usable_bytes).unwrap_or(self.usable_bytes)
+    }
+
     /// The total size of the replicas that this directory can accept while keeping `spare_bytes` free.
     pub(crate) fn room_bytes(&self, spare_bytes: u64) -> u64 {
-        let room_bytes = self.usable_bytes.saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
+        let room_bytes =
+            self.latest_usable_bytes().saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
         let lacks_inodes = self.inodes.is_some_and(|inodes| inodes.watermark_level > Level::Normal);
         if self.is_saturated || self.is_cordoned || lacks_inodes { 0 } else { room_bytes }
     }

@@ -13,6 +13,7 @@ mod free;
 mod free_limits;
 mod free_verdicts;
 mod inodes;
+mod move_targets;
 mod moves;
 mod relief;
 pub(crate) mod remedies;

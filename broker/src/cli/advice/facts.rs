@@ -9,10 +9,9 @@ use futures::future::join_all;
 use metadata::{Holds, Movement};
 use wire::ids::{BrokerId, TopicPartition};
 
-use super::SCARCE;
-use crate::cli::broker_client::BrokerClient;
+use super::targets::{self, Copies};
 use crate::pressure::advice::holders::Reassignment;
-use crate::pressure::advice::{Middles, Target, Targets, middle};
+use crate::pressure::advice::{Middles, Targets, middle};
 
 /// Reassignments are omitted from the advice if no controller responds within this time.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,21 +35,27 @@ impl Facts {
         let cluster = admin.cluster().await?;
         let topics = admin.all_topics().await?.into_iter().map(|topic| (topic.name.to_string(), topic));
         let topics = topics.collect();
+        // In this order, a copy that proceeds between the requests counts twice instead of not at all.
+        let reassignments = reassignments(admin, &topics).await.unwrap_or_default();
+        let described = admin.log_dirs(cluster.running()).await;
+        let largest_bytes = LogDir::largest_replicas(described.values().flatten().flatten());
         // A broker that does not respond is no target.
-        let directories = join_all(cluster.running().map(|broker| directories(admin, broker))).await;
+        let directories = described.iter().filter_map(|(broker, described)| {
+            let described = described.as_ref().ok()?;
+            let copies = Copies::onto(*broker, described, &reassignments, &largest_bytes);
+            Some(targets::of_broker(admin, *broker, described, copies))
+        });
         let targets = Targets {
-            directories: directories.into_iter().flatten().flatten().collect(),
+            directories: join_all(directories).await.into_iter().flatten().flatten().collect(),
             racks: cluster.brokers.iter().filter_map(|it| Some((it.id, it.rack.clone()?))).collect(),
             ..Targets::default()
         };
-        let described = admin.log_dirs(cluster.running()).await;
-        let largest_bytes = LogDir::largest_replicas(described.values().flatten().flatten());
         let cordoned =
             described.into_iter().filter(|(_, all)| all.as_ref().is_ok_and(LogDir::are_all_cordoned));
         let holds = admin.held_movements().await.ok().and_then(|held| Holds::parse(&held).ok());
         Ok(Self {
             inventory: Inventory::of_groups(admin).await,
-            reassignments: reassignments(admin, &topics).await.unwrap_or_default(),
+            reassignments,
             topics,
             cordoned: cordoned.map(|(broker, _)| broker).collect(),
             largest_bytes,
@@ -98,38 +103,4 @@ async fn reassignments(
         (name, Reassignment { target: moving.target(), adding: moving.adding, is_reversible })
     });
     Some(reassignments.collect())
-}
-
-/// Lists a broker's log directories as targets for replica moves, each with the space that it has left before its
-/// high disk watermark.
-async fn directories(admin: &Admin, broker: BrokerId) -> anyhow::Result<Vec<Target>> {
-    let report = BrokerClient { admin, peer: admin.peer(broker).await? }.pressure().await?;
-    // The report is empty for Apache Kafka, and for a broker that has just started.
-    if !report.directories.is_empty() {
-        let targets = report.directories.into_iter().map(|directory| Target {
-            broker,
-            directory: directory.id,
-            room_bytes: directory.room_bytes(directory.watermarks.high_free_bytes),
-            total_bytes: directory.total_bytes,
-            usable_bytes: directory.usable_bytes,
-            path: directory.path,
-        });
-        return Ok(targets.collect());
-    }
-    let described = admin::client::only(admin.log_dirs([broker]).await)?;
-    let targets = described.into_iter().filter(|it| it.error.is_none()).map(|directory| {
-        let [usable_bytes, total_bytes] =
-            [directory.usable_bytes, directory.total_bytes].map(|it| it.unwrap_or(0));
-        let room_bytes =
-            if directory.is_cordoned { 0 } else { usable_bytes.saturating_sub(total_bytes / SCARCE) };
-        Target {
-            broker,
-            path: directory.path.into(),
-            total_bytes,
-            usable_bytes,
-            room_bytes,
-            ..Target::default()
-        }
-    });
-    Ok(targets.collect())
 }

@@ -7,6 +7,7 @@ mod notes;
 mod output;
 mod snapshot;
 mod suggestion;
+mod targets;
 
 use admin::client::Admin;
 use admin::terminal::is_interactive;

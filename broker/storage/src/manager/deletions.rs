@@ -29,11 +29,19 @@ impl LogManager {
             for directory in sharers.iter().chain([directory]) {
                 pending += self.pending_deletions_in(directory).await?;
             }
-            let own = Arc::clone(directory);
-            directory.run(Access::Administer, move || Ok(own.refresh_space())).await?.ok()??;
+            self.measure_usable_bytes(id).await?;
             Some(pending)
         };
         directory.unless_stalled(measure).await.ok()?
+    }
+
+    /// Measures a log directory's free space now, also for [`directories`](Self::directories). Returns `None` if the
+    /// directory is offline or stalled.
+    pub async fn measure_usable_bytes(&self, id: DirectoryId) -> Option<u64> {
+        let directory = self.directory(id)?;
+        let own = Arc::clone(directory);
+        let measure = directory.run(Access::Administer, move || Ok(own.refresh_space()));
+        Some(directory.unless_stalled(measure).await.ok()??.ok()??.usable_bytes)
     }
 
     /// The other log directories that share the free space of this one. Returns `None` if it is offline or stalled.
