@@ -49,10 +49,19 @@ impl<'a> BrokerClient<'a> {
 
     /// Like [`Self::pressure`], with the shortage of each directory.
     pub(super) async fn shortages(&self) -> anyhow::Result<PressureReport> {
+        self.measured(PressureRequest::with_shortages()).await
+    }
+
+    /// Like [`Self::pressure`], with the free space of this moment.
+    pub(super) async fn current_space(&self) -> anyhow::Result<PressureReport> {
+        self.measured(PressureRequest::with_current_space()).await
+    }
+
+    async fn measured(&self, request: PressureRequest) -> anyhow::Result<PressureReport> {
         if !self.has::<PressureRequest>() {
             return Ok(PressureReport::default());
         }
-        Ok(self.call_slow(PressureRequest::with_shortages()).await?.read()?)
+        Ok(self.call_slow(request).await?.read()?)
     }
 
     /// Returns `None` if the broker lacks the API.

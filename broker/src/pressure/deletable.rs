@@ -22,12 +22,7 @@ impl Pressure {
     /// wanted. Both may need disk I/O.
     pub(crate) async fn detailed_report(&self, wants_shortages: bool) -> PressureReport {
         let mut report = self.report();
-        let mut wanted = HashMap::new();
-        if wants_shortages {
-            wanted = self.add_shortages(&mut report).await;
-            let others = report.directories.iter_mut().filter(|directory| directory.shortage.is_none());
-            join_all(others.map(|directory| self.update_usable_bytes(directory))).await;
-        }
+        let mut wanted = if wants_shortages { self.add_shortages(&mut report).await } else { HashMap::new() };
         let statuses = self.logs.directories();
         for directory in report.directories.iter().filter(|it| it.is_saturated && !it.has_room_to_return) {
             let Some(status) = statuses.iter().find(|it| it.id == Some(directory.id)) else { continue };
@@ -46,12 +41,17 @@ impl Pressure {
         report
     }
 
-    /// Measures a directory that may get a replica, because the last sample may lack one that has just arrived.
-    async fn update_usable_bytes(&self, directory: &mut DirectoryPressure) {
-        let measure = self.logs.measure_usable_bytes(directory.id);
-        if let Ok(Some(usable_bytes)) = tokio::time::timeout(MEASURE_TIMEOUT, measure).await {
-            directory.usable_bytes = usable_bytes;
-        }
+    /// Returns the [report](Self::report) with the free space of this moment. A directory that stalls or fails before
+    /// it is measured has none.
+    pub(crate) async fn report_with_current_space(&self) -> PressureReport {
+        let mut report = self.report();
+        let measures = report.directories.iter_mut().map(async |directory| {
+            directory.usable_bytes = self.logs.measure_usable_bytes(directory.id).await.unwrap_or(0);
+            // The directory may have filled since the last sample, and released its ballast.
+            directory.is_saturated |= !self.logs.is_online_or_returning(directory.id);
+        });
+        join_all(measures).await;
+        report
     }
 
     /// Fills in the shortage of each directory that is saturated, past its high watermark or catching up. Returns the

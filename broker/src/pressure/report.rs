@@ -23,6 +23,7 @@ pub(crate) struct PressureRequest(Bytes);
 
 impl PressureRequest {
     const SHORTAGES: Bytes = Bytes::from_static(br#"{"shortages":true}"#);
+    const CURRENT_SPACE: Bytes = Bytes::from_static(br#"{"current_space":true}"#);
 
     /// Also asks for each directory's [`Shortage`], which visits all its logs.
     pub(crate) const fn with_shortages() -> Self {
@@ -31,6 +32,15 @@ impl PressureRequest {
 
     pub(crate) fn wants_shortages(&self) -> bool {
         self.0 == Self::SHORTAGES
+    }
+
+    /// Asks for each directory's free space to be measured now, because the last sample may lack a new replica.
+    pub(crate) const fn with_current_space() -> Self {
+        Self(Self::CURRENT_SPACE)
+    }
+
+    pub(crate) fn wants_current_space(&self) -> bool {
+        self.0 == Self::CURRENT_SPACE
     }
 }
 
@@ -181,14 +191,9 @@ impl DirectoryPressure {
         self.inodes.is_some_and(|inodes| inodes.is_short)
     }
 
-    pub(crate) fn latest_usable_bytes(&self) -> u64 {
-        self.shortage.and_then(|it| it.usable_bytes).unwrap_or(self.usable_bytes)
-    }
-
     /// The total size of the replicas that this directory can accept while keeping `spare_bytes` free.
     pub(crate) fn room_bytes(&self, spare_bytes: u64) -> u64 {
-        let room_bytes =
-            self.latest_usable_bytes().saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
+        let room_bytes = self.usable_bytes.saturating_sub(self.reserved_bytes).saturating_sub(spare_bytes);
         let lacks_inodes = self.inodes.is_some_and(|inodes| inodes.watermark_level > Level::Normal);
         if self.is_saturated || self.is_cordoned || lacks_inodes { 0 } else { room_bytes }
     }

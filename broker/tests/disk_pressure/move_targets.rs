@@ -1,18 +1,24 @@
 //! The advice offers a move only if its target has room, after what has just arrived there and what is on its way.
 
 use quotafs::QuotaDir;
+use quotafs::fault::{Effect, Operation, Rule};
 use serde_json::Value;
 
 use super::support::*;
-use crate::cluster::until;
+use crate::cluster::{Cluster, until};
 use crate::commands::shell::Shell;
+
+fn has_move(options: &Value) -> bool {
+    options.as_array().unwrap().iter().any(|it| it["risk"] == "lossless" && it["topic"] == "t")
+}
+
+async fn is_move_advised(shell: &Shell) -> bool {
+    has_move(&shell.json("plimsoll log-dirs --advise").await["directories"][0]["options"])
+}
 
 /// Whether the advice and `free` offer to move the topic `t`. The two must agree.
 async fn is_move_offered(shell: &Shell) -> bool {
-    let has_move = |options: &Value| {
-        options.as_array().unwrap().iter().any(|it| it["risk"] == "lossless" && it["topic"] == "t")
-    };
-    let is_advised = has_move(&shell.json("plimsoll log-dirs --advise").await["directories"][0]["options"]);
+    let is_advised = is_move_advised(shell).await;
     assert_eq!(is_advised, has_move(&shell.json("plimsoll free --dry-run").await["options"]));
     is_advised
 }
@@ -35,6 +41,21 @@ async fn space_that_a_target_has_just_lost_is_not_offered() {
         leave_room(disk(&cluster, 2), 10 * MIB);
         assert!(!is_move_offered(&shell).await);
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_target_that_cannot_be_measured_is_not_offered() {
+    let stall = || vec![("log.dir.stall.timeout.ms", "10000".to_owned())];
+    let cluster = Cluster::start_with(2, |_| [settings(), stall()].concat()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 12).await;
+    saturate(&cluster, 1, "t").await;
+    assert!(is_move_offered(&shell).await);
+
+    disk(&cluster, 2).faults().add(Rule::new("hang", Effect::Hang).on([Operation::Statfs])).unwrap();
+    assert!(!is_move_advised(&shell).await);
+    disk(&cluster, 2).faults().clear();
     cluster.stop().await;
 }
 

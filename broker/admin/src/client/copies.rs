@@ -38,6 +38,53 @@ pub struct NewReplica {
     pub total_bytes: u64,
 }
 
+impl NewReplica {
+    /// Finds the replicas that are being copied, sorted by partition, from the results of [`Admin::reassignments`] and
+    /// [`Admin::log_dirs`].
+    #[must_use]
+    pub fn find(
+        reassignments: &BTreeMap<TopicPartition, Reassignment>,
+        directories: &Results<BrokerId, Vec<LogDir>>,
+    ) -> Vec<Self> {
+        let largest = LogDir::largest_replicas(directories.values().flatten().flatten());
+        let mut current = HashMap::new();
+        let mut futures = Vec::new();
+        for (broker, described) in directories {
+            for directory in described.iter().flatten() {
+                for replica in &directory.replicas {
+                    let stored = (&directory.path, replica.size_bytes);
+                    if replica.is_future {
+                        futures.push((&replica.partition, *broker, stored));
+                    } else {
+                        current.insert((&replica.partition, *broker), stored);
+                    }
+                }
+            }
+        }
+
+        let copy = |partition: &TopicPartition, broker, stored: Option<(&String, u64)>| Self {
+            partition: partition.clone(),
+            broker,
+            directory: stored.map(|(path, _)| path.clone()),
+            source_directory: None,
+            copied_bytes: stored.map_or(0, |(_, size)| size),
+            total_bytes: largest.get(partition).copied().unwrap_or_default(),
+        };
+        let mut copies = Vec::new();
+        for (partition, reassignment) in reassignments {
+            for broker in &reassignment.adding {
+                copies.push(copy(partition, *broker, current.get(&(partition, *broker)).copied()));
+            }
+        }
+        for (partition, broker, stored) in futures {
+            let source_directory = current.get(&(partition, broker)).map(|(path, _)| (*path).clone());
+            copies.push(Self { source_directory, ..copy(partition, broker, Some(stored)) });
+        }
+        copies.sort_by(|a, b| a.partition.cmp(&b.partition));
+        copies
+    }
+}
+
 impl Moves {
     /// Whether a replica of the partition is moving.
     #[must_use]
@@ -54,19 +101,12 @@ impl Admin {
     /// If no controller responds in time, or it refuses.
     pub async fn moves(&self) -> Result<Moves, Error> {
         let reassignments = self.reassignments().await?;
-        let mut directories = Vec::new();
-        let mut gaps = Vec::new();
         let cluster = self.cluster().await?;
-        for (broker, described) in self.log_dirs(cluster.running()).await {
-            match described {
-                Ok(described) => {
-                    directories.extend(described.into_iter().map(|directory| (broker, directory)))
-                }
-                Err(error) => gaps.push((broker, error)),
-            }
-        }
+        let directories = self.log_dirs(cluster.running()).await;
+        let copies = NewReplica::find(&reassignments, &directories);
+        let gaps = directories.into_iter().filter_map(|(broker, it)| Some((broker, it.err()?))).collect();
         let down = cluster.brokers.iter().filter(|it| it.is_fenced).map(|it| it.id).collect();
-        Ok(Moves { copies: copies(&reassignments, &directories), reassignments, gaps, down })
+        Ok(Moves { copies, reassignments, gaps, down })
     }
 
     /// Checks that each partition would still have an in-sync replica if its reassignment were cancelled. With
@@ -87,45 +127,4 @@ impl Admin {
         };
         reassignments.into_iter().map(|(name, it)| (name.clone(), check(name, it))).collect()
     }
-}
-
-fn copies(
-    reassignments: &BTreeMap<TopicPartition, Reassignment>,
-    directories: &[(BrokerId, LogDir)],
-) -> Vec<NewReplica> {
-    let mut largest = HashMap::<&TopicPartition, u64>::new();
-    let mut current = HashMap::new();
-    let mut futures = Vec::new();
-    for (broker, directory) in directories {
-        for replica in &directory.replicas {
-            let size = largest.entry(&replica.partition).or_default();
-            *size = replica.size_bytes.max(*size);
-            if replica.is_future {
-                futures.push((&replica.partition, *broker, (&directory.path, replica.size_bytes)));
-            } else {
-                current.insert((&replica.partition, *broker), (&directory.path, replica.size_bytes));
-            }
-        }
-    }
-
-    let copy = |partition: &TopicPartition, broker, stored: Option<(&String, u64)>| NewReplica {
-        partition: partition.clone(),
-        broker,
-        directory: stored.map(|(path, _)| path.clone()),
-        source_directory: None,
-        copied_bytes: stored.map_or(0, |(_, size)| size),
-        total_bytes: largest.get(partition).copied().unwrap_or_default(),
-    };
-    let mut copies = Vec::new();
-    for (partition, reassignment) in reassignments {
-        for broker in &reassignment.adding {
-            copies.push(copy(partition, *broker, current.get(&(partition, *broker)).copied()));
-        }
-    }
-    for (partition, broker, stored) in futures {
-        let source_directory = current.get(&(partition, broker)).map(|(path, _)| (*path).clone());
-        copies.push(NewReplica { source_directory, ..copy(partition, broker, Some(stored)) });
-    }
-    copies.sort_by(|a, b| a.partition.cmp(&b.partition));
-    copies
 }

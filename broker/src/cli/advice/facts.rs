@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
-use admin::client::{Admin, LogDir, Topic};
+use admin::client::{self, Admin, LogDir, NewReplica, Topic};
 use admin::loss::Inventory;
 use futures::future::join_all;
 use metadata::{Holds, Movement};
 use wire::ids::{BrokerId, TopicPartition};
 
-use super::targets::{self, Copies};
+use super::targets;
 use crate::pressure::advice::holders::Reassignment;
 use crate::pressure::advice::{Middles, Targets, middle};
 
@@ -36,14 +36,14 @@ impl Facts {
         let topics = admin.all_topics().await?.into_iter().map(|topic| (topic.name.to_string(), topic));
         let topics = topics.collect();
         // In this order, a copy that proceeds between the requests counts twice instead of not at all.
-        let reassignments = reassignments(admin, &topics).await.unwrap_or_default();
+        let listed = tokio::time::timeout(CONTROLLER_TIMEOUT, admin.reassignments()).await;
+        let listed = listed.ok().and_then(Result::ok).unwrap_or_default();
         let described = admin.log_dirs(cluster.running()).await;
         let largest_bytes = LogDir::largest_replicas(described.values().flatten().flatten());
+        let copies = NewReplica::find(&listed, &described);
         // A broker that does not respond is no target.
         let directories = described.iter().filter_map(|(broker, described)| {
-            let described = described.as_ref().ok()?;
-            let copies = Copies::onto(*broker, described, &reassignments, &largest_bytes);
-            Some(targets::of_broker(admin, *broker, described, copies))
+            Some(targets::of_broker(admin, *broker, described.as_ref().ok()?, &copies))
         });
         let targets = Targets {
             directories: join_all(directories).await.into_iter().flatten().flatten().collect(),
@@ -55,7 +55,7 @@ impl Facts {
         let holds = admin.held_movements().await.ok().and_then(|held| Holds::parse(&held).ok());
         Ok(Self {
             inventory: Inventory::of_groups(admin).await,
-            reassignments,
+            reassignments: reassignments(listed, &topics),
             topics,
             cordoned: cordoned.map(|(broker, _)| broker).collect(),
             largest_bytes,
@@ -92,15 +92,14 @@ impl Facts {
     }
 }
 
-async fn reassignments(
-    admin: &Admin,
+fn reassignments(
+    listed: BTreeMap<TopicPartition, client::Reassignment>,
     topics: &BTreeMap<String, Topic>,
-) -> Option<HashMap<TopicPartition, Reassignment>> {
-    let listed = tokio::time::timeout(CONTROLLER_TIMEOUT, admin.reassignments()).await.ok()?.ok()?;
+) -> HashMap<TopicPartition, Reassignment> {
     let reassignments = listed.into_iter().map(|(name, moving)| {
         let partition = topics.get(name.topic.as_str()).and_then(|topic| topic.partition(name.partition));
         let is_reversible = partition.is_some_and(|it| it.isr.iter().any(|id| !moving.adding.contains(id)));
         (name, Reassignment { target: moving.target(), adding: moving.adding, is_reversible })
     });
-    Some(reassignments.collect())
+    reassignments.collect()
 }

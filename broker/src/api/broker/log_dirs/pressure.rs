@@ -12,7 +12,11 @@ pub(in crate::api::broker) async fn handle(
     _context: &RequestContext,
     request: PressureRequest,
 ) -> PressureResponse {
-    let report = broker.pressure.detailed_report(request.wants_shortages()).await;
+    let report = if request.wants_current_space() {
+        broker.pressure.report_with_current_space().await
+    } else {
+        broker.pressure.detailed_report(request.wants_shortages()).await
+    };
     let remote_storage = broker.tiering.as_ref().map(|tiering| tiering.report(&broker.replicas));
     let problems = (broker.problems)();
     PressureResponse(to_json(&PressureReport { remote_storage, problems, ..report }))
