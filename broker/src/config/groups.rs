@@ -12,7 +12,7 @@ keys! {
     /// The definitions of the broker keys for groups.
     GROUPS,
     []
-    /// Time for which an offset commit waits for the replicas of its partition of __consumer_offsets.
+    /// Time for which an offset commit or a transaction's write waits for its replicas.
     offsets_commit_timeout_ms: i32 = "offsets.commit.timeout.ms", Int(1), Some("5000"), ReadOnly;
     /// Server-side assignors that consumer groups may use, of uniform and range. The first is the default.
     consumer_assignors: Vec<String> = "group.consumer.assignors", List, Some("uniform,range"), ReadOnly;
