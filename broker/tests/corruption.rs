@@ -50,9 +50,15 @@ async fn drop_damaged(cluster: &Cluster, id: i32, force: bool) -> Dropped {
     cluster.client(id).await.call(DropDamagedRequest::new("t-0", force)).await.unwrap().read().unwrap()
 }
 
-async fn until_corrupt(cluster: &Cluster, id: i32, offset: i64) {
-    let (client, corrupt) = (cluster.client(id).await, ResponseError::CorruptMessage.code());
-    until("the error is final", async || fetch(&client, "t", offset).await.error_code == corrupt).await;
+/// The error is retriable until a repair attempt has found no copy of the records.
+pub(crate) async fn until_corrupt(cluster: &Cluster, id: i32, offset: i64) {
+    let client = cluster.client(id).await;
+    until("the error is final", async || {
+        let data = fetch(&client, "t", offset).await;
+        assert!(data.records.is_none_or(|it| it.is_empty()), "offset {offset} is served or skipped");
+        data.error_code == ResponseError::CorruptMessage.code()
+    })
+    .await;
 }
 
 /// Reads a replica's segment files as one sequence of bytes, because a repair on a full disk may split a segment.

@@ -80,10 +80,7 @@ async fn a_stray_of_an_earlier_epoch_in_place_of_the_log_hides_no_remote_record(
     cluster.start_member(1).await;
     assert_eq!(cluster.produce_to_new_leader("t", "18", 100).await.unwrap(), 18);
     until_served(&cluster, 1, 0..16).await;
-    assert_eq!(
-        fetch(&cluster.client(1).await, "t", 16).await.error_code,
-        ResponseError::CorruptMessage.code()
-    );
+    crate::corruption::until_corrupt(&cluster, 1, 16).await;
     cluster.stop().await;
 }
 
