@@ -1,9 +1,10 @@
 //! Carries out a plan, one batch after the other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use anyhow::ensure;
+use wire::ids::BrokerId;
 
 use super::batch::{self, Move, Rooms};
 use super::run::Session;
@@ -82,6 +83,7 @@ impl Session<'_> {
         later: &Remaining,
         failures: &mut Failures,
     ) -> anyhow::Result<()> {
+        self.request_directories(&moves).await;
         let reassigned = moves.iter().filter(|planned| planned.before != planned.after);
         let targets = reassigned.map(|planned| (planned.name.clone(), Some(planned.after.clone()))).collect();
         let accepted = failures.keep("", without_deleted(self.admin.reassign(&targets).await));
@@ -92,6 +94,20 @@ impl Session<'_> {
         self.wait(later, async || self.look_at_batch(&mut batch).await).await?;
         self.until_brokers_know(moves).await;
         Ok(())
+    }
+
+    /// Tells each broker where to create its new replicas, so that they need no second move between its directories.
+    async fn request_directories(&self, moves: &[Move]) {
+        let mut requested = BTreeMap::<BrokerId, BTreeMap<_, _>>::new();
+        for planned in moves {
+            for (broker, path) in planned.copies.iter().filter(|(id, _)| !planned.before.contains(id)) {
+                requested.entry(*broker).or_default().insert(planned.name.clone(), path.clone());
+            }
+        }
+        for (broker, directories) in &requested {
+            // The polls of the batch repeat a request that fails, and report its error.
+            self.admin.move_to_directories(*broker, directories).await;
+        }
     }
 
     /// Waits until every broker's metadata shows the moves as complete. Stale metadata lists both the old and the

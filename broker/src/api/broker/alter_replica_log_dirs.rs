@@ -46,6 +46,7 @@ pub(super) async fn handle(
             results.push(result.with_partitions(partitions));
         }
     }
+    broker.logs.retain_requested_directories(|partition| exists(broker, partition));
     wait_for_futures(broker, &moving).await;
     AlterReplicaLogDirsResponse::default().with_results(results)
 }
@@ -84,8 +85,12 @@ async fn relocate(broker: &Broker, partition: &TopicPartition, to: DirectoryId) 
         RelocateError::UnknownPartition(_) if !exists(broker, partition) => {
             ResponseError::UnknownTopicOrPartition
         }
-        // `kafka-reassign-partitions` retries on REPLICA_NOT_AVAILABLE until a newly assigned replica exists.
-        RelocateError::UnknownPartition(_) => ResponseError::ReplicaNotAvailable,
+        // As in Kafka, the replica is created in that directory once it is assigned. `kafka-reassign-partitions`
+        // retries on REPLICA_NOT_AVAILABLE until then.
+        RelocateError::UnknownPartition(_) => {
+            broker.logs.request_directory(partition, to);
+            ResponseError::ReplicaNotAvailable
+        }
         RelocateError::UnknownDirectory(_) => ResponseError::LogDirNotFound,
         RelocateError::Unavailable(_) | RelocateError::Stopped => ResponseError::KafkaStorageError,
         RelocateError::Cordoned(_) => ResponseError::InvalidReplicaAssignment,

@@ -87,6 +87,17 @@ impl LogManager {
         *self.moves.steering.lock() = steering;
     }
 
+    /// Asks for the log of `partition` to be created in `directory`, unless that takes no new logs by then. The request
+    /// is kept only in memory.
+    pub fn request_directory(&self, partition: &TopicPartition, directory: DirectoryId) {
+        self.moves.requested.lock().insert(partition.clone(), directory);
+    }
+
+    /// Forgets the [requested directories](Self::request_directory) of the partitions that `keep` rejects.
+    pub fn retain_requested_directories(&self, keep: impl Fn(&TopicPartition) -> bool) {
+        self.moves.requested.lock().retain(|partition, _| keep(partition));
+    }
+
     /// How many more logs fit within the [limit](Self::start_limited). [`create`](Self::create) does not check this.
     #[must_use]
     pub fn room_for_logs(&self) -> usize {
@@ -157,6 +168,7 @@ impl LogManager {
 
         let log = PartitionLog::new(name.clone(), directory, log, true);
         self.logs.current.write().insert(name.clone(), log.clone());
+        self.moves.requested.lock().remove(name);
         Ok(log)
     }
 
@@ -186,6 +198,7 @@ impl LogManager {
                 // Rank cordoned directories last instead of excluding them. An operator can explicitly assign a
                 // replica to this broker even if all its directories are cordoned, and the log must then be created
                 // somewhere.
+                let requested = self.moves.requested.lock().get(name).copied();
                 let steering = self.moves.steering.lock();
                 let emptiest = online.min_by_key(|directory| {
                     let is_reserved = steering.reserved.get(name) == directory.id.as_ref();
@@ -194,6 +207,7 @@ impl LogManager {
                         directory.state() != State::Online,
                         directory.is_cordoned(),
                         !is_reserved,
+                        requested != directory.id,
                         avoided,
                         directory.log_count(),
                     )

@@ -4,6 +4,7 @@
 mod pace;
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -93,6 +94,8 @@ pub(super) struct Moves {
     running: Mutex<Vec<oneshot::Receiver<()>>>,
     paces: Paces,
     pub(super) steering: Mutex<Steering>,
+    /// The directories that were requested for logs that do not exist yet.
+    pub(super) requested: Mutex<HashMap<TopicPartition, DirectoryId>>,
 }
 
 impl Moves {
