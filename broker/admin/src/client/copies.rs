@@ -36,6 +36,8 @@ pub struct NewReplica {
     pub copied_bytes: u64,
     /// The size of the partition's largest replica.
     pub total_bytes: u64,
+    /// Whether a replica that is being copied from has reported its size. If not, `total_bytes` is only a minimum.
+    pub is_total_known: bool,
 }
 
 impl NewReplica {
@@ -69,11 +71,15 @@ impl NewReplica {
             source_directory: None,
             copied_bytes: stored.map_or(0, |(_, size)| size),
             total_bytes: largest.get(partition).copied().unwrap_or_default(),
+            is_total_known: true,
         };
         let mut copies = Vec::new();
         for (partition, reassignment) in reassignments {
+            let mut sources = reassignment.replicas.iter().filter(|id| !reassignment.adding.contains(id));
+            let is_total_known = sources.any(|id| current.contains_key(&(partition, *id)));
             for broker in &reassignment.adding {
-                copies.push(copy(partition, *broker, current.get(&(partition, *broker)).copied()));
+                let stored = current.get(&(partition, *broker)).copied();
+                copies.push(Self { is_total_known, ..copy(partition, *broker, stored) });
             }
         }
         for (partition, broker, stored) in futures {
@@ -91,6 +97,16 @@ impl Moves {
     pub fn includes(&self, partition: &TopicPartition) -> bool {
         self.reassignments.contains_key(partition)
             || self.copies.iter().any(|copy| copy.partition == *partition)
+    }
+
+    /// Whether a new replica is itself being moved to another directory of its broker. It is then in `copies` twice,
+    /// and only its future log is in the final directory.
+    #[must_use]
+    pub fn is_superseded(&self, copy: &NewReplica) -> bool {
+        let is_its_future = |it: &NewReplica| {
+            it.partition == copy.partition && it.broker == copy.broker && it.source_directory.is_some()
+        };
+        copy.source_directory.is_none() && self.copies.iter().any(is_its_future)
     }
 }
 
@@ -126,5 +142,26 @@ impl Admin {
             (keeps_one || reassignment.adding.is_empty()).then_some(()).ok_or(Error::NoOldReplicaInSync)
         };
         reassignments.into_iter().map(|(name, it)| (name.clone(), check(name, it))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_replica_with_a_future_log_is_superseded() {
+        let copies = [(0, 2, None), (0, 2, Some("/a")), (0, 3, None), (1, 2, None)];
+        let copies = copies.map(|(partition, broker, source): (_, _, Option<&str>)| NewReplica {
+            partition: TopicPartition::new("t", partition),
+            broker: BrokerId(broker),
+            directory: None,
+            source_directory: source.map(str::to_owned),
+            copied_bytes: 0,
+            total_bytes: 0,
+            is_total_known: true,
+        });
+        let moves = Moves { copies: copies.to_vec(), ..Moves::default() };
+        assert_eq!(copies.map(|copy| moves.is_superseded(&copy)), [true, false, false, false]);
     }
 }

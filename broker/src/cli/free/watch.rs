@@ -159,6 +159,7 @@ async fn moves(
     }
     let moves = admin.moves().await?;
     let copies = moves.copies.iter().filter(|copy| partitions.contains(&copy.partition));
+    let copies = copies.filter(|copy| !moves.is_superseded(copy));
     let is_moving = partitions.iter().any(|partition| moves.includes(partition));
     let copying = Copying {
         copied_bytes: copies.clone().map(|copy| copy.copied_bytes).sum(),

@@ -25,14 +25,14 @@ pub(super) async fn run(admin: &Admin, output: Output) -> anyhow::Result<()> {
     let moves = admin.moves().await?;
     let rows = rows(&moves);
     let cells = rows.iter().map(|row| {
-        let copied = row.copied_bytes.zip(row.total_bytes);
+        let total = row.total_bytes.map_or_else(|| "an unknown size".to_owned(), bytes);
         [
             format!("{}-{}", row.topic, row.partition),
             list(&row.target_replicas),
             row.source_directory.clone().unwrap_or_else(|| list(&row.removing_replicas)),
             or_dash(row.broker),
             or_dash(row.directory.as_ref()),
-            or_dash(copied.map(|(copied, total)| format!("{} of {}", bytes(copied), bytes(total)))),
+            or_dash(row.copied_bytes.map(|copied| format!("{} of {total}", bytes(copied)))),
         ]
     });
     output.result(
@@ -67,7 +67,7 @@ fn rows(moves: &Moves) -> Vec<Row> {
         directory: copy.directory.clone(),
         source_directory: copy.source_directory.clone(),
         copied_bytes: Some(copy.copied_bytes),
-        total_bytes: Some(copy.total_bytes),
+        total_bytes: copy.is_total_known.then_some(copy.total_bytes),
         ..row(&copy.partition)
     };
     let shrinking =
