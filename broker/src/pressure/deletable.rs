@@ -5,7 +5,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::join_all;
 use storage::{DirectoryStatus, FILES_PER_SEGMENT, LogManager, PartitionLog, PendingDeletions, State};
 use wire::ids::DirectoryId;
 
@@ -38,19 +37,6 @@ impl Pressure {
             directory.is_full_without_logs =
                 !tokio::time::timeout_at(deadline, is_enough).await.unwrap_or(false);
         }
-        report
-    }
-
-    /// Returns the [report](Self::report) with the free space of this moment. A directory that stalls or fails before
-    /// it is measured has none.
-    pub(crate) async fn report_with_current_space(&self) -> PressureReport {
-        let mut report = self.report();
-        let measures = report.directories.iter_mut().map(async |directory| {
-            directory.usable_bytes = self.logs.measure_usable_bytes(directory.id).await.unwrap_or(0);
-            // The directory may have filled since the last sample, and released its ballast.
-            directory.is_saturated |= !self.logs.is_online_or_returning(directory.id);
-        });
-        join_all(measures).await;
         report
     }
 

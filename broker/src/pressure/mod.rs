@@ -6,6 +6,7 @@
 
 pub(crate) mod advice;
 mod catch_up;
+mod current_space;
 mod deletable;
 mod early_deletion;
 mod inodes;

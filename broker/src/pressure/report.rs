@@ -120,6 +120,12 @@ pub(crate) struct DirectoryPressure {
     pub(crate) incoming: Vec<String>,
     /// The space that the incoming replicas still need.
     pub(crate) reserved_bytes: u64,
+    /// The space of the deleted logs that are still on the disk. Measured only with the current space.
+    #[serde(default)]
+    pub(crate) deleted_log_bytes: u64,
+    /// The broker's other directories that share its free space. Found only with the current space.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) sharers: Vec<PathBuf>,
 }
 
 /// By topic and partition.

@@ -1,8 +1,12 @@
 //! The advice offers a move only if its target has room, after what has just arrived there and what is on its way.
 
+use std::path::Path;
+
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
 use serde_json::Value;
+use storage::MetaProperties;
+use wire::ids::{BrokerId, DirectoryId};
 
 use super::support::*;
 use crate::cluster::{Cluster, until};
@@ -26,6 +30,25 @@ async fn is_move_offered(shell: &Shell) -> bool {
 /// Leaves room below the high watermark, which is at 24 MiB.
 fn leave_room(disk: &QuotaDir, bytes: u64) {
     leave_free(disk, 24 * MIB + bytes);
+}
+
+/// Broker 1 with one log directory, and broker 2 with the two given ones.
+async fn start_with_target(directories: [&Path; 2]) -> Cluster {
+    let mut cluster = start(1).await;
+    for path in directories {
+        std::fs::create_dir_all(path).unwrap();
+        let directory_id = Some(DirectoryId::random());
+        MetaProperties { cluster_id: cluster.id(), node_id: BrokerId(2), directory_id }.write(path).unwrap();
+    }
+    let paths = directories.map(|path| path.display().to_string()).join(",");
+    cluster.add_member(2, &cluster.id(), [settings(), vec![("log.dirs", paths)]].concat()).await;
+    cluster
+}
+
+/// Keeps the followers of the topic `slow` from catching up with a leader on `broker`.
+async fn throttle(shell: &Shell, broker: i32) {
+    shell.ok(&format!("plimsoll config set broker/{broker} leader.replication.throttled.rate=1000")).await;
+    shell.ok("plimsoll config set topic/slow 'leader.replication.throttled.replicas=*'").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,8 +88,7 @@ async fn a_reassignment_under_way_takes_its_targets_room() {
     let shell = Shell::new(cluster.address(1));
     write(&cluster, "slow", &[1], 12).await;
     write(&cluster, "t", &[1], 8).await;
-    shell.ok("plimsoll config set broker/1 leader.replication.throttled.rate=1000").await;
-    shell.ok("plimsoll config set topic/slow 'leader.replication.throttled.replicas=*'").await;
+    throttle(&shell, 1).await;
     shell.ok("plimsoll partition move slow-0 --replicas 2").await;
     until("the copy has begun", async || disk(&cluster, 2).path().join("slow-0").exists()).await;
     saturate(&cluster, 1, "t").await;
@@ -99,5 +121,110 @@ async fn a_move_between_directories_takes_its_targets_room() {
     assert!(is_move_offered(&shell).await);
     leave_room(&disks[1], 14 * MIB);
     assert!(!is_move_offered(&shell).await);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_catches_up_takes_its_directorys_room() {
+    let mut cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "slow", &[1, 2], 0).await;
+    write(&cluster, "t", &[1], 8).await;
+    throttle(&shell, 1).await;
+    cluster.stop_member(2).await;
+    for key in 0..48 {
+        cluster.produce_until_accepted("slow", &key.to_string(), RECORD_BYTES).await;
+    }
+    cluster.start_member(2).await;
+    until_directory(&cluster, 2, 0, "watermark_level", "normal").await;
+    leave_free(disk(&cluster, 1), HIGH);
+    until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+    leave_room(disk(&cluster, 2), 21 * MIB);
+    assert!(is_move_offered(&shell).await);
+    leave_room(disk(&cluster, 2), 14 * MIB);
+    assert!(!is_move_offered(&shell).await);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_takes_the_room_of_every_directory_on_its_filesystem() {
+    let shared = QuotaDir::builder().quota(512 * MIB).build().unwrap();
+    let paths = ["a", "b"].map(|name| shared.path().join(name));
+    let cluster = start_with_target([&paths[0], &paths[1]]).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "slow", &[1], 12).await;
+    write(&cluster, "t", &[1], 8).await;
+    throttle(&shell, 1).await;
+    shell.ok("plimsoll partition move slow-0 --replicas 2").await;
+    until("the copy has begun", async || paths.iter().any(|path| path.join("slow-0").exists())).await;
+    saturate(&cluster, 1, "t").await;
+
+    leave_room(&shared, 21 * MIB);
+    assert!(is_move_offered(&shell).await);
+    leave_room(&shared, 14 * MIB);
+    assert!(!is_move_offered(&shell).await);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn free_waits_for_a_deleted_topic_to_leave_the_target() {
+    let delay = |id| vec![("log.segment.delete.delay.ms", if id == 2 { "15000" } else { "0" }.to_owned())];
+    let cluster = Cluster::start_with(2, |id| [settings(), delay(id)].concat()).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "t", &[1], 8).await;
+    write(&cluster, "old", &[2], 12).await;
+    leave_room(disk(&cluster, 2), 4 * MIB);
+    saturate(&cluster, 1, "t").await;
+    shell.ok("plimsoll topic delete old --yes").await;
+    until("the log is deleted", async || !disk(&cluster, 2).path().join("old-0").exists()).await;
+
+    shell.ok("plimsoll free --up-to all-records --yes").await;
+    assert_eq!(shell.start_offset("t").await, 0);
+    assert!(disk(&cluster, 2).path().join("t-0").exists());
+    cluster.stop().await;
+}
+
+/// The broker would otherwise choose the first directory, which has fewer logs.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_replica_is_created_in_the_directory_that_the_command_chose() {
+    for command in [
+        "partition move t-0 --replicas 2 --wait --directory=2=LARGE",
+        "free --lossless",
+        "broker drain 1 --yes",
+    ] {
+        let disks = [48, 512].map(|mib| QuotaDir::builder().quota(mib * MIB).build().unwrap());
+        let [small, large] = disks.each_ref().map(QuotaDir::path);
+        let cluster = start_with_target([small, large]).await;
+        let shell = Shell::new(cluster.address(1));
+        write(&cluster, "other", &[2], 0).await;
+        shell.ok(&format!("plimsoll partition move other-0 --wait --directory=2={}", large.display())).await;
+        write(&cluster, "t", &[1], 8).await;
+        leave_free(&disks[0], 36 * MIB);
+        leave_free(disk(&cluster, 1), HIGH);
+        until_directory(&cluster, 1, 0, "watermark_level", "high").await;
+
+        // A log that was created there would stay for an hour, whatever happened next.
+        shell.ok("plimsoll config set topic/t file.delete.delay.ms=3600000").await;
+        shell.ok(&format!("plimsoll {}", command.replace("LARGE", &large.display().to_string()))).await;
+        assert!(large.join("t-0").exists(), "{command}");
+        let names = small.read_dir().unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        assert_eq!(Vec::from_iter(names.filter(|name| name.starts_with("t-0"))), [""; 0], "{command}");
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_from_a_stopped_broker_has_an_unknown_size() {
+    let mut cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "slow", &[2], 4).await;
+    throttle(&shell, 2).await;
+    shell.ok("plimsoll partition move slow-0 --replicas 1").await;
+    assert!(shell.json("plimsoll partition moves").await[0]["total_bytes"].as_u64() > Some(3 * MIB));
+    cluster.stop_member(2).await;
+    let is_listed = async || shell.run("plimsoll partition moves").await.status.success();
+    until("the broker is known to be down", is_listed).await;
+    assert_eq!(shell.json("plimsoll partition moves").await[0]["total_bytes"], Value::Null);
     cluster.stop().await;
 }

@@ -43,7 +43,9 @@ impl Facts {
         let copies = NewReplica::find(&listed, &described);
         // A broker that does not respond is no target.
         let directories = described.iter().filter_map(|(broker, described)| {
-            Some(targets::of_broker(admin, *broker, described.as_ref().ok()?, &copies))
+            let described = described.as_ref().ok()?;
+            let arrivals = targets::arrivals(*broker, described, &copies, &topics, &largest_bytes);
+            Some(targets::of_broker(admin, *broker, described, arrivals))
         });
         let targets = Targets {
             directories: join_all(directories).await.into_iter().flatten().flatten().collect(),

@@ -33,6 +33,9 @@ pub(in crate::cli) fn describe_work(work: &Work) -> String {
         }
         WorkKind::Upload => format!("{size} of {topic} are being moved to remote storage."),
         WorkKind::Compaction => format!("Compaction is freeing about {size} of {topic}."),
+        WorkKind::RoomElsewhere => format!(
+            "Replicas of {size} can move once deleted logs have left other directories, after file.delete.delay.ms."
+        ),
     }
 }
 

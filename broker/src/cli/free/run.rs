@@ -32,6 +32,8 @@ const REPLANS_MAX: u32 = 100;
 const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
 /// The least wait for deleted records to leave the disk. A segment is split 30 s after it was last sent to a client.
 const DELETION_WAIT_MIN: Duration = Duration::from_secs(45);
+/// The least wait for deleted logs to leave a directory that is not saturated. `file.delete.delay.ms` is 60 s by default.
+const ROOM_WAIT_MIN: Duration = Duration::from_secs(75);
 const REFILLS: &str = "it fills again as its replicas catch up";
 
 pub(super) struct Run<'a> {
@@ -175,7 +177,7 @@ impl Run<'_> {
             self.wait_for_return().await?;
             let work = policy.take_work(&self.survey.under_way, &self.survey.directories);
             if !work.is_empty() {
-                self.wait_for(&work).await?;
+                self.wait_for(&work, &policy).await?;
                 continue;
             }
             let Some(choice) = policy.pick(&self.survey.options, &self.survey.directories).cloned() else {
@@ -273,11 +275,14 @@ impl Run<'_> {
     }
 
     /// Waits until the work under way has freed its space, or is stuck.
-    async fn wait_for(&mut self, work: &[UnderWay]) -> anyhow::Result<()> {
+    async fn wait_for(&mut self, work: &[UnderWay], policy: &Policy) -> anyhow::Result<()> {
         let mut expected = Expected::default();
         let mut timeout = self.free.wait;
         for UnderWay { gain, topic, description, kind } in work {
             self.free.output.text(format_args!("Waiting for {}: {description}", gain.place));
+            if *kind == WorkKind::RoomElsewhere {
+                continue;
+            }
             match expected.gains.iter_mut().find(|other| other.place == gain.place) {
                 Some(other) => other.freed_bytes += gain.freed_bytes,
                 None => expected.gains.push(gain.clone()),
@@ -287,11 +292,29 @@ impl Run<'_> {
                 WorkKind::Deletion | WorkKind::Trim => timeout = timeout.max(DELETION_WAIT_MIN),
                 WorkKind::Move(partition) => expected.moved.extend([TopicPartition::new(topic, *partition)]),
                 WorkKind::Upload => expected.is_uploading = true,
-                WorkKind::Compaction => {}
+                WorkKind::Compaction | WorkKind::RoomElsewhere => {}
             }
         }
         watch::until_freed(self.admin, &expected, &self.survey.directories, timeout).await?;
-        self.look().await
+        self.look().await?;
+        if work.iter().any(|work| work.kind == WorkKind::RoomElsewhere) {
+            self.wait_for_room_elsewhere(policy).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits while a directory that needs space could move a replica once other directories have removed deleted logs.
+    async fn wait_for_room_elsewhere(&mut self, policy: &Policy) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let is_pending = |Survey { under_way, directories, .. }: &Survey| {
+            let mut awaited = under_way.iter().filter(|work| work.kind == WorkKind::RoomElsewhere);
+            awaited.any(|work| work.gain.disk(directories).is_some_and(|disk| policy.needs_space(disk)))
+        };
+        while is_pending(&self.survey) && began.elapsed() < self.free.wait.max(ROOM_WAIT_MIN) {
+            tokio::time::sleep(RESURVEY_INTERVAL).await;
+            self.look().await?;
+        }
+        Ok(())
     }
 
     /// Queries the cluster again if some groups' committed offsets are unknown, as happens while coordinators move

@@ -88,6 +88,8 @@ pub(crate) enum WorkKind {
     Move(i32),
     Upload,
     Compaction,
+    /// Deleted logs leave another directory, which then has room for a replica of this one.
+    RoomElsewhere,
 }
 
 impl Work {
@@ -144,8 +146,19 @@ impl Snapshot {
         // state.
         let (internal, here): (Vec<_>, Vec<_>) =
             self.replicas.iter().filter(is_here).partition(|it| is_internal(&it.topic));
-        let mut advice = Advice { remedies: self.moves(directory, here.clone(), need), ..Advice::default() };
+        let remedies = self.moves(&self.targets, directory, here.clone(), need);
+        let mut advice = Advice { remedies, ..Advice::default() };
         advice.work.push(Work::new(WorkKind::Deletion, "", need.deleted_bytes));
+        if advice.remedies.is_empty()
+            && let Some(later) = self.targets.after_deletions()
+        {
+            let moves = self.moves(&later, directory, here.clone(), need);
+            advice.work.push(Work::new(
+                WorkKind::RoomElsewhere,
+                "",
+                moves.iter().map(|it| it.freed.bytes).sum(),
+            ));
+        }
         if advice.remedies.is_empty()
             && self.named_topics.is_empty()
             && !here.iter().all(|it| self.holders.is_moving(&it.name()))
@@ -210,7 +223,7 @@ impl Snapshot {
         if let Some(assigned) = self.assignments.get_mut(&TopicPartition::new(topic, *partition)) {
             assigned.clone_from(replicas);
         }
-        if let Some(target) = self.targets.get_mut(target.broker, &target.path) {
+        for target in self.targets.sharing_mut(target) {
             target.room_bytes = target.room_bytes.saturating_sub(*copied_bytes);
             target.usable_bytes = target.usable_bytes.saturating_sub(*copied_bytes);
         }
@@ -218,9 +231,15 @@ impl Snapshot {
 
     /// Suggests moving the smallest replica that is enough, and the largest ones, such that the targets have room for
     /// all the moves together.
-    fn moves(&self, directory: &Path, mut here: Vec<&ReplicaUsage>, need: Need) -> Vec<Remedy> {
-        let source = self.targets.source;
-        let mut targets = self.targets.leaving(directory);
+    fn moves(
+        &self,
+        targets: &Targets,
+        directory: &Path,
+        mut here: Vec<&ReplicaUsage>,
+        need: Need,
+    ) -> Vec<Remedy> {
+        let source = targets.source;
+        let mut targets = targets.leaving(directory);
         here.retain(|replica| {
             self.may_change(&replica.topic)
                 && !replica.is_detached()

@@ -28,6 +28,10 @@ pub(crate) struct Target {
     pub(crate) usable_bytes: u64,
     /// The total size of the replicas that this directory can still accept.
     pub(crate) room_bytes: u64,
+    /// The room that it gains when its deleted logs have left the disk.
+    pub(crate) returning_bytes: u64,
+    /// The broker's other directories that are known to share its free space.
+    pub(crate) sharers: Vec<PathBuf>,
 }
 
 /// The directories that the replicas of one broker could move to.
@@ -58,6 +62,26 @@ impl Targets {
         self.directories.iter_mut().find(|it| it.broker == broker && it.path == path)
     }
 
+    /// `target`, and the directories that share its free space.
+    pub(crate) fn sharing_mut(&mut self, target: &Target) -> impl Iterator<Item = &mut Target> {
+        self.directories.iter_mut().filter(|it| {
+            it.broker == target.broker && (it.path == target.path || target.sharers.contains(&it.path))
+        })
+    }
+
+    /// The targets once their deleted logs have left the disks, or `None` if that adds no room.
+    pub(crate) fn after_deletions(&self) -> Option<Self> {
+        if self.directories.iter().all(|target| target.returning_bytes == 0) {
+            return None;
+        }
+        let mut later = self.clone();
+        for target in &mut later.directories {
+            target.room_bytes = target.room_bytes.saturating_add(target.returning_bytes);
+            target.usable_bytes = target.usable_bytes.saturating_add(target.returning_bytes);
+        }
+        Some(later)
+    }
+
     /// Picks a target directory with room for `candidate`. Prefers the same broker, to avoid network traffic, and
     /// then the emptiest directory.
     fn best_for(&self, candidate: &Candidate) -> Option<&Target> {
@@ -79,7 +103,9 @@ impl Targets {
     /// Chooses a target for `candidate`, and subtracts the replica's size from that target's `room_bytes`.
     pub(crate) fn reserve(&mut self, candidate: &Candidate) -> Option<Target> {
         let best = self.best_for(candidate)?.clone();
-        self.directories.iter_mut().find(|target| **target == best)?.room_bytes -= candidate.bytes;
+        for target in self.sharing_mut(&best) {
+            target.room_bytes = target.room_bytes.saturating_sub(candidate.bytes);
+        }
         Some(best)
     }
 

@@ -80,6 +80,7 @@ impl Mover<'_> {
                 total_bytes: directory.total_bytes,
                 usable_bytes: directory.usable_bytes,
                 path: directory.path,
+                ..Target::default()
             })
         });
         let directories = join_all(reports).await.into_iter().flatten().collect();

@@ -44,6 +44,15 @@ impl LogManager {
         Some(directory.unless_stalled(measure).await.ok()??.ok()??.usable_bytes)
     }
 
+    /// The bytes of the deleted logs in a log directory, which wait for `file.delete.delay.ms`. Returns `None` if it is
+    /// offline or stalled.
+    pub async fn deleted_log_bytes(&self, id: DirectoryId) -> Option<u64> {
+        let directory = self.directory(id)?;
+        let path = directory.path.clone();
+        let measure = directory.run(Access::Administer, move || deleted_logs(&path));
+        Some(directory.unless_stalled(measure).await.ok()??.ok()?.bytes)
+    }
+
     /// The other log directories that share the free space of this one. Returns `None` if it is offline or stalled.
     pub async fn directories_sharing_space(&self, id: DirectoryId) -> Option<Vec<DirectoryId>> {
         Some(sharers_of(self.directory(id)?).await?.iter().filter_map(|directory| directory.id).collect())
