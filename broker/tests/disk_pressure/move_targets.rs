@@ -128,14 +128,13 @@ async fn a_move_between_directories_takes_its_targets_room() {
 async fn a_follower_that_catches_up_takes_its_directorys_room() {
     let mut cluster = start(2).await;
     let shell = Shell::new(cluster.address(1));
-    write(&cluster, "slow", &[1, 2], 0).await;
     write(&cluster, "t", &[1], 8).await;
-    throttle(&shell, 1).await;
+    // The follower must not have fetched before, because one that kept up a moment ago is not throttled.
     cluster.stop_member(2).await;
-    for key in 0..48 {
-        cluster.produce_until_accepted("slow", &key.to_string(), RECORD_BYTES).await;
-    }
+    write(&cluster, "slow", &[1, 2], 12).await;
+    throttle(&shell, 1).await;
     cluster.start_member(2).await;
+    until("the follower has a log", async || disk(&cluster, 2).path().join("slow-0").exists()).await;
     until_directory(&cluster, 2, 0, "watermark_level", "normal").await;
     leave_free(disk(&cluster, 1), HIGH);
     until_directory(&cluster, 1, 0, "watermark_level", "high").await;
