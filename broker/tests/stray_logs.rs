@@ -22,6 +22,15 @@ fn names(directory: &Path) -> Vec<String> {
     fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
 }
 
+/// Replaces node 1, the only controller, with one that has no metadata.
+async fn replace_controller(cluster: &mut Cluster) {
+    cluster.stop_member(1).await;
+    let lost = cluster.members.remove(0);
+    let cluster_id = storage::MetaProperties::read(lost.disk.path()).unwrap().unwrap().cluster_id;
+    cluster.add_member(1, &cluster_id, Vec::new()).await;
+    cluster.members.rotate_right(1);
+}
+
 pub(crate) fn copy_log(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for name in names(from) {
@@ -104,11 +113,7 @@ async fn topics_are_rebuilt_from_the_most_complete_replica() {
     cluster.stop_member(2).await;
     cluster.produce_until_accepted("t", "b", 100).await;
     cluster.stop_member(3).await;
-    cluster.stop_member(1).await;
-    let lost = cluster.members.remove(0);
-    let cluster_id = storage::MetaProperties::read(lost.disk.path()).unwrap().unwrap().cluster_id;
-    cluster.add_member(1, &cluster_id, Vec::new()).await;
-    cluster.members.rotate_right(1);
+    replace_controller(&mut cluster).await;
     for id in [2, 3] {
         cluster.start_member(id).await;
         assert!(cluster.partition("t", id).await.is_none(), "the name is not auto-created");
@@ -125,6 +130,27 @@ async fn topics_are_rebuilt_from_the_most_complete_replica() {
     cluster.stop_member(3).await;
     cluster.produce_until_accepted("t", "c", 100).await;
     assert_eq!(cluster.read_all("t").await, ["a", "b", "c"]);
+    cluster.stop().await;
+}
+
+/// An empty partition has no checkpoint, so its stray has only the name of its directory.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_is_rebuilt_under_its_full_name_if_a_stray_has_a_shortened_one() {
+    let topic = "t".repeat(249);
+    let mut cluster = Cluster::start(2).await;
+    cluster.create_partitions_on(&topic, &[&[2], &[2]]).await;
+    cluster.produce_until_accepted(&topic, "a", 100).await;
+    let second = cluster.member(2).disk.path().join(format!("{topic}-1/partition.metadata"));
+    until("both logs exist", async || second.exists()).await;
+    cluster.stop_member(2).await;
+    replace_controller(&mut cluster).await;
+    cluster.start_member(2).await;
+    until("both logs are strays", async || cluster.strays(2).await.len() == 2).await;
+
+    let plan = cluster.plimsoll(2, &["rebuild-topics", "--allow-missing"]).await.unwrap();
+    assert!(plan.contains(&format!("{topic}-1: replicas [2]")), "{plan}");
+    cluster.produce_until_accepted(&topic, "b", 100).await;
+    assert_eq!(cluster.read_all(&topic).await, ["a", "b"]);
     cluster.stop().await;
 }
 

@@ -13,6 +13,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
 use metadata::controller::Adoption;
+use storage::Stray;
 use wire::ids::{LeaderEpoch, TopicId};
 
 use self::cluster::Brokers;
@@ -85,7 +86,10 @@ impl Selection {
     fn includes(&self, stray: &StrayLog) -> bool {
         let has_id = stray.topic_id.as_deref() == self.topic_id();
         match self {
-            Self::Like(only) => only.topic == stray.topic && (stray.topic_id.is_none() || has_id),
+            Self::Like(only) if has_id && stray.topic_id.is_some() => {
+                Stray::may_be_named_after(&only.path, &only.topic, &stray.topic)
+            }
+            Self::Like(only) => only.topic == stray.topic && stray.topic_id.is_none(),
             Self::Id(_) => has_id,
         }
     }
@@ -145,7 +149,9 @@ async fn find(
 ) -> anyhow::Result<BTreeMap<(bool, String, bool), Found>> {
     let only = options.only.as_ref();
     let mut topics = BTreeMap::<_, Found>::new();
-    for stray in brokers.strays().await? {
+    let mut strays = brokers.strays().await?;
+    plan::complete_names(&mut strays);
+    for stray in strays {
         if only.is_none_or(|only| only.includes(&stray)) {
             topics
                 .entry((is_internal(&stray.topic), stray.topic.clone(), false))

@@ -1,7 +1,9 @@
 //! Derives a topic's partitions and replicas from its stray logs.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use storage::Stray;
 
 use crate::api::broker::strays::StrayLog;
 
@@ -25,6 +27,21 @@ pub(super) enum PlanError {
          of its log directory, or pass --allow-missing to go on without those records"
     )]
     NoBrokerFree(i32),
+}
+
+/// Gives a stray with a shortened topic name the full one, if another stray with the same topic id has that.
+pub(super) fn complete_names(strays: &mut [StrayLog]) {
+    let mut names = BTreeMap::<_, BTreeSet<_>>::new();
+    for stray in strays.iter().filter(|stray| stray.topic_id.is_some()) {
+        names.entry(stray.topic_id.clone()).or_default().insert(stray.topic.clone());
+    }
+    for stray in strays {
+        let known = names.get(&stray.topic_id).into_iter().flatten();
+        let fitting = known.filter(|name| Stray::may_be_named_after(&stray.path, &stray.topic, name));
+        if let Some(longest) = fitting.max_by_key(|name| name.len()) {
+            stray.topic.clone_from(longest);
+        }
+    }
 }
 
 /// Splits off the strays whose broker has a better log of the same partition: one with a later leader epoch, or a
@@ -118,6 +135,19 @@ mod tests {
         let planned = from_store(&strays, &stored, &[1, 2, 3], 2, false).unwrap();
         assert_eq!(planned, [stray(1, 3, 2, 40), stray(2, 3, 2, 40), stray(2, 1, 2, 40)]);
         assert_eq!(from_store(&strays, &stored[1..2], &[2], 1, false), Err(PlanError::NoBrokerFree(1)));
+    }
+
+    #[test]
+    fn only_a_shortened_name_is_completed_and_only_from_its_own_topic() {
+        let listed = [(249, "a"), (214, "a"), (213, "a"), (100, "a"), (214, "b")];
+        let mut strays = listed.map(|(length, id): (usize, &str)| StrayLog {
+            path: format!("/data/{}-0.{}-stray", "t".repeat(length.min(214)), "0".repeat(32)).into(),
+            topic: "t".repeat(length),
+            topic_id: Some(id.to_owned()),
+            ..StrayLog::default()
+        });
+        complete_names(&mut strays);
+        assert_eq!(strays.map(|stray| stray.topic.len()), [249, 249, 249, 100, 214]);
     }
 
     #[test]

@@ -120,7 +120,9 @@ impl ReplicaManager {
         }
         let mut ranked = Vec::new();
         for stray in strays {
-            ranked.push(((stray.partition == *name, self.logs.stray_end(&stray).await.ok()), stray));
+            let has_name =
+                Stray::may_be_named_after(&stray.path, stray.partition.topic.as_str(), name.topic.as_str());
+            ranked.push(((has_name, self.logs.stray_end(&stray).await.ok()), stray));
         }
         ranked.into_iter().max_by_key(|(rank, _)| *rank).map(|(_, stray)| stray)
     }

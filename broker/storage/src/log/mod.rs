@@ -33,7 +33,7 @@ pub use config::{ConfigError, LogConfig};
 pub use epoch_gaps::EpochGap;
 pub(crate) use identity::Identity;
 pub(crate) use names::ROLLED;
-pub(crate) use names::{PARTITION_METADATA, is_log_file, with_unique_suffix};
+pub(crate) use names::{NAME_BYTES_MAX, PARTITION_METADATA, is_log_file, with_unique_suffix};
 pub(crate) use offload::has_remote_records;
 pub(crate) use open::missing_files::Missing;
 pub use open::restore::Restored;

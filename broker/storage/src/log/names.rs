@@ -43,10 +43,12 @@ pub(crate) fn is_log_file(name: &str) -> bool {
     [EPOCHS, PARTITION_METADATA].contains(&name) || Kind::parse(name).is_some()
 }
 
+/// The longest file name.
+pub(crate) const NAME_BYTES_MAX: usize = 255;
+
 /// Turns the directory name `topic-0` into `topic-0.ID-suffix`. The topic is shortened where the result would
 /// exceed the longest file name.
 pub(crate) fn with_unique_suffix(name: &str, suffix: &str) -> String {
-    const NAME_BYTES_MAX: usize = 255;
     let (topic, partition) = name.rsplit_once('-').unwrap_or((name, "0"));
     let end = format!("-{partition}.{}-{suffix}", uuid::Uuid::new_v4().simple());
     topic.chars().take(NAME_BYTES_MAX.saturating_sub(end.len())).collect::<String>() + &end

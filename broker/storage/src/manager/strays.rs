@@ -11,7 +11,7 @@ use super::directory_kind::{Content, DirectoryKind};
 use super::load::Unopened;
 use super::relocate::rename_synced;
 use crate::directory::{Access, LogDirectory, checkpoint};
-use crate::log::{Log, Offsets, io, partition_metadata};
+use crate::log::{Log, NAME_BYTES_MAX, Offsets, io, partition_metadata};
 use crate::{FileError, PartitionLog};
 
 /// A log in a directory named `topic-0.ID-stray`. Only an operator's command deletes it.
@@ -37,6 +37,15 @@ impl Stray {
     #[must_use]
     pub fn directory(&self) -> Option<DirectoryId> {
         self.directory.id
+    }
+
+    /// Whether the stray at `path`, which is listed under the topic `listed`, may have been named after `topic`. A
+    /// directory's name has room only for the beginning of a long topic name.
+    #[must_use]
+    pub fn may_be_named_after(path: &Path, listed: &str, topic: &str) -> bool {
+        // A stray that was a future log had a suffix that is one byte longer.
+        let may_be_shortened = path.file_name().is_some_and(|name| name.len() >= NAME_BYTES_MAX - 1);
+        listed == topic || (may_be_shortened && topic.starts_with(listed))
     }
 
     fn read(directory: &Arc<LogDirectory>, path: PathBuf, named: TopicPartition) -> Result<Self, FileError> {
