@@ -146,6 +146,9 @@ async fn a_topic_is_rebuilt_under_its_full_name_if_a_stray_has_a_shortened_one()
     replace_controller(&mut cluster).await;
     cluster.start_member(2).await;
     until("both logs are strays", async || cluster.strays(2).await.len() == 2).await;
+    // Until it restarts, the broker remembers the names.
+    cluster.stop_member(2).await;
+    cluster.start_member(2).await;
 
     let plan = cluster.plimsoll(2, &["rebuild-topics", "--allow-missing"]).await.unwrap();
     assert!(plan.contains(&format!("{topic}-1: replicas [2]")), "{plan}");
