@@ -266,13 +266,7 @@ impl Active {
     fn restart_sessions(&mut self) {
         let committed = self.member.log().committed();
         let image = Arc::clone(&committed.borrow().image);
-        // Clients are also sent to a fenced broker without a working directory, until its session expires.
-        let alive: Vec<BrokerId> = image
-            .brokers()
-            .filter(|broker| !broker.fenced || broker.is_full())
-            .map(|broker| broker.id)
-            .collect();
-        self.sessions.restart(alive.into_iter(), self.began.elapsed());
+        self.sessions.inherit(&image, self.began.elapsed());
         self.sessions.epoch_floors = EpochFloors::new(&image, self.rules.time(), rand::random());
     }
 

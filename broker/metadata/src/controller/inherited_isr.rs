@@ -5,14 +5,15 @@
 //! heartbeat, so by the metadata every member has all committed records. Unclean recovery needs them after a restore,
 //! when the eligible replica's snapshot can precede its return to the ISR.
 //!
-//! They exist only in the active controller's memory.
+//! They exist only in the active controller's memory. Its predecessor may have removed some or all of the members, so an
+//! inherited ISR can be incomplete, and is empty for a partition that had no leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use wire::ids::{BrokerId, TopicId};
 
 use super::eligibility::Loss;
-use crate::image::PartitionImage;
+use crate::image::{MetadataImage, PartitionImage};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct InheritedIsrs {
@@ -27,6 +28,16 @@ pub(super) struct InheritedIsrs {
 impl InheritedIsrs {
     pub(super) fn new(brokers: impl Iterator<Item = BrokerId>) -> Self {
         Self { silent: brokers.collect(), ..Self::default() }
+    }
+
+    pub(super) fn note_leaderless(&mut self, image: &MetadataImage) {
+        for topic in image.topics() {
+            for (index, partition) in &topic.partitions {
+                if partition.leader.is_none() {
+                    self.members.insert((topic.id, *index), Vec::new());
+                }
+            }
+        }
     }
 
     pub(super) fn note_contact(&mut self, broker: BrokerId) {
@@ -57,6 +68,11 @@ impl InheritedIsrs {
             members
                 .retain(|member| loss != Some(Loss::Everything(*member)) && before.replicas.contains(member));
         }
+    }
+
+    /// Whether this controller has heard from no leader of the partition, so that its logs may have been restored.
+    pub(super) fn includes(&self, id: (TopicId, i32)) -> bool {
+        self.members.contains_key(&id)
     }
 
     pub(super) fn members(&self, id: (TopicId, i32)) -> &[BrokerId] {

@@ -13,11 +13,14 @@
 //! a log does not count if it diverges below any replica's high watermark, and the rest of an
 //! [inherited ISR](super::inherited_isr) counts too. After a mere crash even a false high watermark is harmless: a log
 //! that diverges from another member's does so after the committed records, so both contain them.
+//!
+//! If the controller changes again, the inherited ISR is forgotten. An acknowledged record is still kept: the leader that
+//! wrote it has a high watermark in that epoch, and a log that diverges before the record ends in an earlier one.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use wire::ids::{BrokerId, DirectoryId, TopicId};
+use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId};
 
 use super::draft::Draft;
 use super::eligibility::Loss;
@@ -27,7 +30,7 @@ use super::min_isr::min_isr;
 use super::partition::Election;
 use crate::image::PartitionImage;
 
-/// How long the rest of an inherited ISR is awaited once the eligible replicas are back.
+/// How long the other replicas of an inherited partition are awaited once the eligible ones are back.
 const INHERITED_WAIT: Duration = Duration::from_secs(25);
 
 /// The state of an unclean recovery, for a partition that no member of the ISR or ELR can lead.
@@ -118,20 +121,28 @@ impl Recovery<'_> {
     }
 
     /// The best high watermark. That of a replica outside the members may precede an unclean election, so it counts only
-    /// where a member has its record. It can thus choose between the members' logs, but not overrule them all.
+    /// where a member has its record, or where all members may be stale.
     fn committed(&self) -> LogEnd {
         let has_record = |member, point| {
             self.contains(member, point) && self.history(member).is_some_and(|it| it.starts_before(point))
         };
         let mut best = LogEnd::EMPTY;
         for &broker in &self.partition.replicas {
-            if let Some(history) = self.history(broker)
-                && self.members().any(|member| member == broker || has_record(member, history.committed))
+            let Some(point) = self.history(broker).map(|history| history.committed) else { continue };
+            if self.members().any(|member| member == broker || has_record(member, point))
+                || (self.is_inherited() && self.do_members_end_before(point.epoch))
             {
-                best = best.max(history.committed);
+                best = best.max(point);
             }
         }
         best
+    }
+
+    /// Whether no member has a record of `epoch` or a later one. If an unclean election followed that epoch, it then
+    /// wrote nothing. A log whose records were all deleted may not know its last epoch.
+    fn do_members_end_before(&self, epoch: LeaderEpoch) -> bool {
+        let mut ends = self.members().filter_map(|member| self.end(member));
+        ends.all(|end| end == LogEnd::EMPTY || (end.epoch != LeaderEpoch::NONE && end.epoch < epoch))
     }
 
     /// The members of the ISR, the ELR, the last known ELR and the inherited ISR.
@@ -139,11 +150,8 @@ impl Recovery<'_> {
         self.last_complete().chain(self.inherited())
     }
 
-    /// Whether two members have different records at the same offset.
-    fn have_members_diverged(&self) -> bool {
-        let histories = self.members().filter_map(|member| self.history(member));
-        let mut ends = self.members().filter_map(|member| self.end(member));
-        ends.any(|end| histories.clone().any(|history| history.diverges_before(end)))
+    fn is_inherited(&self) -> bool {
+        self.draft.sessions.inherited_isrs.includes(self.id)
     }
 
     fn inherited(&self) -> impl Iterator<Item = BrokerId> + Clone {
@@ -151,19 +159,15 @@ impl Recovery<'_> {
         members.filter(|member| self.partition.replicas.contains(member))
     }
 
-    /// The replicas that may still be starting, and are worth a wait: the members of the inherited ISR, and all others if
-    /// the members' logs have diverged, because any high watermark can tell which one is stale.
+    /// The replicas that may still be starting, and are worth a wait. After a restore, any of them can show that the
+    /// members are stale.
     fn starting_replicas(&self) -> Vec<BrokerId> {
         let Draft { sessions, now, .. } = self.draft;
-        if *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
+        if !self.is_inherited() || *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
             return Vec::new();
         }
-        let mut awaited: Vec<BrokerId> = self.inherited().collect();
-        if !awaited.is_empty() && self.have_members_diverged() {
-            awaited.clone_from(&self.partition.replicas);
-        }
-        awaited.retain(|broker| self.draft.reports_logs(*broker) && self.end(*broker).is_none());
-        awaited
+        let replicas = self.partition.replicas.iter().copied();
+        replicas.filter(|broker| self.draft.reports_logs(*broker) && self.end(*broker).is_none()).collect()
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {

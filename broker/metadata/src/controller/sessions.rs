@@ -10,6 +10,7 @@ use super::epoch_floor::EpochFloors;
 use super::inherited_isr::InheritedIsrs;
 use super::log_history::LogHistory;
 use super::log_report::LogReport;
+use crate::image::MetadataImage;
 
 /// The state from a broker's last heartbeat.
 #[derive(Clone, Debug, Default)]
@@ -73,6 +74,14 @@ impl Sessions {
         self.inherited_until = now + self.timeout;
         self.inherited_isrs = InheritedIsrs::new(self.contacts.keys().copied());
         self.has_held_reassignments = true;
+    }
+
+    /// Takes over the brokers and partitions of `image` from the previous active controller.
+    pub fn inherit(&mut self, image: &MetadataImage, now: Duration) {
+        // Clients are also sent to a fenced broker without a working directory, until its session expires.
+        let alive = image.brokers().filter(|broker| !broker.fenced || broker.is_full());
+        self.restart(alive.map(|broker| broker.id), now);
+        self.inherited_isrs.note_leaderless(image);
     }
 
     pub(super) fn record_heartbeat(&mut self, broker: BrokerId, applied: Offset, now: Duration) {

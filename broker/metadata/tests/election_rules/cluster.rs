@@ -128,8 +128,7 @@ impl Cluster {
 
     /// Makes another controller active, which inherits the sessions of the unfenced brokers.
     pub(crate) fn fail_over(&mut self) {
-        let unfenced = self.image.brokers().filter(|broker| !broker.fenced);
-        self.sessions.restart(unfenced.map(|broker| broker.id), self.now);
+        self.sessions.inherit(&self.image, self.now);
     }
 
     /// Lets every session expire at once.

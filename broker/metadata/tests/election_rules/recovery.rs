@@ -149,16 +149,43 @@ fn the_high_watermark_of_another_replica_chooses_between_diverged_members_and_ov
 }
 
 #[test]
-fn only_diverged_members_of_an_inherited_isr_wait_for_another_replica() {
-    for (second, seconds, leader) in [(&[0][..], 0, Some(1)), (&[0, 0], 24, None), (&[0, 0], 25, Some(1))] {
+fn a_replica_outside_an_inherited_isr_is_awaited_for_25_seconds() {
+    for (seconds, leader) in [(24, None), (25, Some(1))] {
         let mut cluster = expired_cluster_with_two_in_sync();
         start_with_log(&mut cluster, 1, &[0, 1]);
-        start_with_log(&mut cluster, 2, second);
+        start_with_log(&mut cluster, 2, &[0]);
         cluster.now += Duration::from_secs(seconds);
         cluster.unfence(1);
         cluster.report_log(1, 0, &[0, 1]);
         assert_eq!(cluster.leader(), leader);
     }
+}
+
+/// The other logs may be those of a member after an unclean election: with a later record, or with none left.
+#[test]
+fn after_a_second_controller_change_a_high_watermark_overrules_only_earlier_epochs() {
+    for (eligible, start, leader) in [(&[0, 0, 0][..], 0, 1), (&[0, 2], 0, 3), (&[-1, -1, -1], 3, 3)] {
+        let mut cluster = expired_cluster();
+        cluster.fail_over();
+        cluster.start_unclean(3);
+        cluster.report_log(3, start, eligible);
+        start_with_log(&mut cluster, 2, &[0]);
+        assert_eq!(cluster.leader(), None);
+        cluster.start_unclean(1);
+        cluster.report_committed(1, 0, &[0, 1], 2);
+        assert_eq!(cluster.leader(), Some(leader), "{eligible:?}");
+    }
+}
+
+#[test]
+fn no_high_watermark_overrules_the_members_once_a_leader_was_heard_from() {
+    let mut cluster = failed_over_cluster();
+    cluster.unfence(3);
+    cluster.stop(&[1, 2, 3]);
+    cluster.start_unclean(1);
+    cluster.report_committed(1, 0, &[0, 1], 2);
+    start_with_log(&mut cluster, 3, &[0, 0, 0]);
+    assert_eq!(cluster.leader(), Some(3));
 }
 
 #[test]

@@ -96,6 +96,11 @@ fn restore_of_all<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a>
     (times, &history[*times.iter().min().unwrap()].state.committed)
 }
 
+fn restore_of_acknowledged<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a> {
+    let (times, _) = restore_of_all(history, random);
+    (times, &history[*times.iter().min().unwrap()].acknowledged)
+}
+
 /// All nodes crash, and one broker goes back to an earlier time.
 fn restore_of_one<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a> {
     let crash = random.random_range(STEPS / 2..STEPS);
@@ -104,8 +109,15 @@ fn restore_of_one<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a>
     (times, &history[crash].acknowledged)
 }
 
-/// Returns whether a snapshot had diverged from the committed records.
-fn recover(history: &[Moment], (times, committed): Restore<'_>, random: &mut StdRng, seed: u64) -> bool {
+/// Returns whether a snapshot had diverged from the committed records. The controller changes again before the step
+/// `failover` of the recovery.
+fn recover(
+    history: &[Moment],
+    (times, committed): Restore<'_>,
+    failover: Option<usize>,
+    random: &mut StdRng,
+    seed: u64,
+) -> bool {
     let snapshot = |id: i32| &history[times[id as usize]];
     let log = |id| snapshot(id).state.log(id);
     let mut cluster = snapshot(0).state.cluster.clone();
@@ -126,8 +138,12 @@ fn recover(history: &[Moment], (times, committed): Restore<'_>, random: &mut Std
     }
     order.shuffle(random);
     for started in 1..=3 {
+        if failover == Some(started) {
+            cluster.fail_over();
+        }
         cluster.start_unclean(order[started - 1]);
         for &id in &order[..started] {
+            cluster.unfence(id);
             cluster.report_committed(id, 0, log(id), snapshot(id).checkpoints[id as usize - 1]);
         }
     }
@@ -144,6 +160,7 @@ fn check(
     seeds: std::ops::Range<u64>,
     weight: Weight,
     restore: for<'a> fn(&'a [Moment], &mut StdRng) -> Restore<'a>,
+    has_failover: bool,
 ) {
     for min_isr in [1, 2] {
         let model = Elections::with_min_isr(min_isr);
@@ -153,7 +170,8 @@ fn check(
             let random = &mut StdRng::seed_from_u64(seed);
             let history = draw_history(model, &first, weight, random);
             for _ in 0..RESTORES {
-                diverged += usize::from(recover(&history, restore(&history, random), random, seed));
+                let failover = has_failover.then(|| random.random_range(1..=3));
+                diverged += usize::from(recover(&history, restore(&history, random), failover, random, seed));
             }
         }
         println!("min.insync.replicas={min_isr}: {diverged} restores with a diverged snapshot");
@@ -163,22 +181,35 @@ fn check(
 
 #[test]
 fn a_restore_keeps_the_records_that_were_committed_before_its_first_snapshot() {
-    check(0..200, weight_of_crashes, restore_of_all);
+    check(0..200, weight_of_crashes, restore_of_all, false);
 }
 
 #[test]
 #[ignore = "long"]
 fn soak_any_restore_keeps_the_records_that_were_committed_before_its_first_snapshot() {
-    check(200..20_000, weight_of_crashes, restore_of_all);
+    check(200..20_000, weight_of_crashes, restore_of_all, false);
 }
 
 #[test]
 fn one_snapshot_from_before_an_unclean_election_replaces_no_acknowledged_record() {
-    check(0..50, weight_of_unclean_elections, restore_of_one);
+    check(0..50, weight_of_unclean_elections, restore_of_one, false);
 }
 
 #[test]
 #[ignore = "long"]
 fn soak_no_snapshot_from_before_an_unclean_election_replaces_an_acknowledged_record() {
-    check(50..10_000, weight_of_unclean_elections, restore_of_one);
+    check(50..10_000, weight_of_unclean_elections, restore_of_one, false);
+}
+
+#[test]
+fn a_controller_change_during_a_recovery_costs_no_acknowledged_record() {
+    check(0..200, weight_of_crashes, restore_of_acknowledged, true);
+    check(0..50, weight_of_unclean_elections, restore_of_one, true);
+}
+
+#[test]
+#[ignore = "long"]
+fn soak_no_controller_change_during_a_recovery_costs_an_acknowledged_record() {
+    check(200..10_000, weight_of_crashes, restore_of_acknowledged, true);
+    check(50..5_000, weight_of_unclean_elections, restore_of_one, true);
 }
