@@ -50,6 +50,11 @@ pub(crate) fn write(directory: &Path, all: &Checkpointed) -> Result<(), FileErro
     })
 }
 
+/// Writes a checkpoint that only names a partition. [`write`] leaves out one whose offsets are zero.
+pub(crate) fn write_name(directory: &Path, partition: &TopicPartition) -> Result<(), FileError> {
+    Checkpoint::RecoveryPoint.write(directory, &[(partition, Offset(0))].into())
+}
+
 /// Removes the checkpoints in a directory.
 pub(crate) fn remove(directory: &Path) -> Result<(), FileError> {
     Checkpoint::ALL.into_iter().try_for_each(|checkpoint| io::remove(&checkpoint.path(directory)))

@@ -43,9 +43,7 @@ impl Stray {
     /// directory's name has room only for the beginning of a long topic name.
     #[must_use]
     pub fn may_be_named_after(path: &Path, listed: &str, topic: &str) -> bool {
-        // A stray that was a future log had a suffix that is one byte longer.
-        let may_be_shortened = path.file_name().is_some_and(|name| name.len() >= NAME_BYTES_MAX - 1);
-        listed == topic || (may_be_shortened && topic.starts_with(listed))
+        listed == topic || (may_be_shortened(path) && topic.starts_with(listed))
     }
 
     fn read(directory: &Arc<LogDirectory>, path: PathBuf, named: TopicPartition) -> Result<Self, FileError> {
@@ -70,6 +68,11 @@ impl Stray {
             offsets,
         })
     }
+}
+
+fn may_be_shortened(path: &Path) -> bool {
+    // A stray that was a future log had a suffix that is one byte longer.
+    path.file_name().is_some_and(|name| name.len() >= NAME_BYTES_MAX - 1)
 }
 
 /// The strays of all log directories, by path.
@@ -143,6 +146,8 @@ impl Strays {
         // that DeleteRecords removed.
         if offsets != Offsets::default() {
             io::unless_full(checkpoint::write(&path, &[(partition.clone(), offsets)].into()))?;
+        } else if may_be_shortened(&path) {
+            io::unless_full(checkpoint::write_name(&path, partition))?;
         }
         self.insert(Stray { offsets, ..Stray::read(directory, path, partition.clone())? });
         directory.outdate_checkpoints();
