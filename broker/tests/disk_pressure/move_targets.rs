@@ -5,8 +5,6 @@ use std::path::Path;
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
 use serde_json::Value;
-use storage::MetaProperties;
-use wire::ids::{BrokerId, DirectoryId};
 
 use super::support::*;
 use crate::cluster::{Cluster, until};
@@ -32,16 +30,19 @@ fn leave_room(disk: &QuotaDir, bytes: u64) {
     leave_free(disk, 24 * MIB + bytes);
 }
 
+/// `t` has 8 MiB, and `slow` 12.
+async fn assert_needs_room_for_both_topics(shell: &Shell, target: &QuotaDir) {
+    leave_room(target, 21 * MIB);
+    assert!(is_move_offered(shell).await);
+    leave_room(target, 14 * MIB);
+    assert!(!is_move_offered(shell).await);
+}
+
 /// Broker 1 with one log directory, and broker 2 with the two given ones.
 async fn start_with_target(directories: [&Path; 2]) -> Cluster {
     let mut cluster = start(1).await;
-    for path in directories {
-        std::fs::create_dir_all(path).unwrap();
-        let directory_id = Some(DirectoryId::random());
-        MetaProperties { cluster_id: cluster.id(), node_id: BrokerId(2), directory_id }.write(path).unwrap();
-    }
-    let paths = directories.map(|path| path.display().to_string()).join(",");
-    cluster.add_member(2, &cluster.id(), [settings(), vec![("log.dirs", paths)]].concat()).await;
+    let id = cluster.id();
+    add_with_directories(&mut cluster, 2, &id, directories).await;
     cluster
 }
 
@@ -64,6 +65,23 @@ async fn space_that_a_target_has_just_lost_is_not_offered() {
         leave_room(disk(&cluster, 2), 10 * MIB);
         assert!(!is_move_offered(&shell).await);
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_to_space_that_a_target_has_just_gained_is_not_cancelled() {
+    let cluster = start(2).await;
+    let shell = Shell::new(cluster.address(1));
+    write(&cluster, "slow", &[1], 12).await;
+    throttle(&shell, 1).await;
+    saturate(&cluster, 1, "slow").await;
+    // This waits for a periodic measurement, so the next one is as far away as it can be.
+    leave_free(disk(&cluster, 2), HIGH);
+    until_directory(&cluster, 2, 0, "watermark_level", "high").await;
+    leave_room(disk(&cluster, 2), 20 * MIB);
+
+    let printed = shell.fails("plimsoll free --lossless --wait 2s", "no permitted option").await;
+    assert!(printed.contains("Started 1 move") && !printed.contains("Cancelled"), "{printed}");
     cluster.stop().await;
 }
 
@@ -93,10 +111,7 @@ async fn a_reassignment_under_way_takes_its_targets_room() {
     until("the copy has begun", async || disk(&cluster, 2).path().join("slow-0").exists()).await;
     saturate(&cluster, 1, "t").await;
 
-    leave_room(disk(&cluster, 2), 21 * MIB);
-    assert!(is_move_offered(&shell).await);
-    leave_room(disk(&cluster, 2), 14 * MIB);
-    assert!(!is_move_offered(&shell).await);
+    assert_needs_room_for_both_topics(&shell, disk(&cluster, 2)).await;
     cluster.stop().await;
 }
 
@@ -117,10 +132,7 @@ async fn a_move_between_directories_takes_its_targets_room() {
     leave_free(&disks[0], HIGH);
     until_directory(&cluster, 1, 0, "watermark_level", "high").await;
 
-    leave_room(&disks[1], 21 * MIB);
-    assert!(is_move_offered(&shell).await);
-    leave_room(&disks[1], 14 * MIB);
-    assert!(!is_move_offered(&shell).await);
+    assert_needs_room_for_both_topics(&shell, &disks[1]).await;
     cluster.stop().await;
 }
 
@@ -139,10 +151,7 @@ async fn a_follower_that_catches_up_takes_its_directorys_room() {
     leave_free(disk(&cluster, 1), HIGH);
     until_directory(&cluster, 1, 0, "watermark_level", "high").await;
 
-    leave_room(disk(&cluster, 2), 21 * MIB);
-    assert!(is_move_offered(&shell).await);
-    leave_room(disk(&cluster, 2), 14 * MIB);
-    assert!(!is_move_offered(&shell).await);
+    assert_needs_room_for_both_topics(&shell, disk(&cluster, 2)).await;
     cluster.stop().await;
 }
 
@@ -159,10 +168,7 @@ async fn a_copy_takes_the_room_of_every_directory_on_its_filesystem() {
     until("the copy has begun", async || paths.iter().any(|path| path.join("slow-0").exists())).await;
     saturate(&cluster, 1, "t").await;
 
-    leave_room(&shared, 21 * MIB);
-    assert!(is_move_offered(&shell).await);
-    leave_room(&shared, 14 * MIB);
-    assert!(!is_move_offered(&shell).await);
+    assert_needs_room_for_both_topics(&shell, &shared).await;
     cluster.stop().await;
 }
 
@@ -178,8 +184,10 @@ async fn free_waits_for_a_deleted_topic_to_leave_the_target() {
     shell.ok("plimsoll topic delete old --yes").await;
     until("the log is deleted", async || !disk(&cluster, 2).path().join("old-0").exists()).await;
 
-    shell.ok("plimsoll free --up-to all-records --yes").await;
-    assert_eq!(shell.start_offset("t").await, 0);
+    let plan = shell.json("plimsoll free --up-to all-records --dry-run").await;
+    assert!(has_move(&plan["planned"]), "{plan}");
+    let output = shell.ok("plimsoll free --up-to all-records --yes").await;
+    assert_eq!(shell.start_offset("t").await, 0, "{output}");
     assert!(disk(&cluster, 2).path().join("t-0").exists());
     cluster.stop().await;
 }

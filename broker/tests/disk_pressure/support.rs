@@ -65,17 +65,26 @@ pub(crate) async fn start(brokers: i32) -> Cluster {
     Cluster::start_with(brokers, |_| settings()).await
 }
 
+pub(crate) async fn add_with_directories(
+    cluster: &mut Cluster,
+    id: i32,
+    cluster_id: &str,
+    paths: [&Path; 2],
+) {
+    for path in paths {
+        std::fs::create_dir_all(path).unwrap();
+        let (cluster_id, directory_id) = (cluster_id.to_owned(), Some(DirectoryId::random()));
+        MetaProperties { cluster_id, node_id: BrokerId(id), directory_id }.write(path).unwrap();
+    }
+    let paths = paths.map(|path| path.display().to_string()).join(",");
+    cluster.add_member(id, cluster_id, [settings(), vec![("log.dirs", paths)]].concat()).await;
+}
+
 /// One broker with two log directories, each on a disk of its own.
 pub(crate) async fn start_with_two_disks() -> (Cluster, [QuotaDir; 2]) {
     let disks = [(); 2].map(|()| QuotaDir::builder().quota(512 * MIB).build().unwrap());
-    for disk in &disks {
-        let (cluster_id, directory_id) = ("test".to_owned(), Some(DirectoryId::random()));
-        MetaProperties { cluster_id, node_id: BrokerId(1), directory_id }.write(disk.path()).unwrap();
-    }
-    let mut settings = settings();
-    settings.push(("log.dirs", format!("{},{}", disks[0].path().display(), disks[1].path().display())));
     let mut cluster = Cluster { members: Vec::new(), controller: String::new() };
-    cluster.add_member(1, "test", settings).await;
+    add_with_directories(&mut cluster, 1, "test", disks.each_ref().map(QuotaDir::path)).await;
     (cluster, disks)
 }
 

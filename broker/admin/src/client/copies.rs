@@ -1,10 +1,13 @@
 //! The progress of the moves between brokers and between directories.
 
-use std::collections::{BTreeMap, HashMap};
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
 
 use wire::ids::{BrokerId, TopicPartition};
 
 use super::{Admin, Error, LogDir, Reassignment, Results};
+use crate::terminal::bytes;
 
 /// The moves in progress.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +43,25 @@ pub struct NewReplica {
     pub is_total_known: bool,
 }
 
+/// The sum of several copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CopyProgress {
+    /// The bytes copied so far.
+    pub copied_bytes: u64,
+    /// The bytes to copy in all.
+    pub total_bytes: u64,
+    /// If not, `total_bytes` is only a minimum.
+    pub is_total_known: bool,
+}
+
+impl fmt::Display for CopyProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bound = if self.is_total_known { "" } else { "at least " };
+        write!(f, "{} of {bound}{}", bytes(self.copied_bytes), bytes(self.total_bytes))
+    }
+}
+
 impl NewReplica {
     /// Finds the replicas that are being copied, sorted by partition, from the results of [`Admin::reassignments`] and
     /// [`Admin::log_dirs`].
@@ -48,7 +70,7 @@ impl NewReplica {
         reassignments: &BTreeMap<TopicPartition, Reassignment>,
         directories: &Results<BrokerId, Vec<LogDir>>,
     ) -> Vec<Self> {
-        let largest = LogDir::largest_replicas(directories.values().flatten().flatten());
+        let largest = LazyCell::new(|| LogDir::largest_replicas(directories.values().flatten().flatten()));
         let mut current = HashMap::new();
         let mut futures = Vec::new();
         for (broker, described) in directories {
@@ -99,14 +121,22 @@ impl Moves {
             || self.copies.iter().any(|copy| copy.partition == *partition)
     }
 
-    /// Whether a new replica is itself being moved to another directory of its broker. It is then in `copies` twice,
-    /// and only its future log is in the final directory.
+    /// Sums the copies of `partitions`. A new replica that is itself being moved to another directory of its broker is in
+    /// `copies` twice, and only its future log counts.
     #[must_use]
-    pub fn is_superseded(&self, copy: &NewReplica) -> bool {
-        let is_its_future = |it: &NewReplica| {
-            it.partition == copy.partition && it.broker == copy.broker && it.source_directory.is_some()
-        };
-        copy.source_directory.is_none() && self.copies.iter().any(is_its_future)
+    pub fn progress(&self, partitions: &BTreeSet<TopicPartition>) -> CopyProgress {
+        let mut by_replica = HashMap::new();
+        for copy in self.copies.iter().filter(|copy| partitions.contains(&copy.partition)) {
+            let counted = by_replica.entry((&copy.partition, copy.broker)).or_insert(copy);
+            if copy.source_directory.is_some() {
+                *counted = copy;
+            }
+        }
+        CopyProgress {
+            copied_bytes: by_replica.values().map(|copy| copy.copied_bytes).fold(0, u64::saturating_add),
+            total_bytes: by_replica.values().map(|copy| copy.total_bytes).fold(0, u64::saturating_add),
+            is_total_known: by_replica.values().all(|copy| copy.is_total_known),
+        }
     }
 }
 
@@ -150,18 +180,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_new_replica_with_a_future_log_is_superseded() {
-        let copies = [(0, 2, None), (0, 2, Some("/a")), (0, 3, None), (1, 2, None)];
-        let copies = copies.map(|(partition, broker, source): (_, _, Option<&str>)| NewReplica {
-            partition: TopicPartition::new("t", partition),
-            broker: BrokerId(broker),
-            directory: None,
-            source_directory: source.map(str::to_owned),
-            copied_bytes: 0,
-            total_bytes: 0,
-            is_total_known: true,
-        });
+    fn a_new_replica_with_a_future_log_counts_once() {
+        let copies = [(0, 2, None, 1), (0, 2, Some("/a"), 2), (0, 3, None, 4), (1, 2, None, 8)];
+        let copies =
+            copies.map(|(partition, broker, source, copied_bytes): (_, _, Option<&str>, _)| NewReplica {
+                partition: TopicPartition::new("t", partition),
+                broker: BrokerId(broker),
+                directory: None,
+                source_directory: source.map(str::to_owned),
+                copied_bytes,
+                total_bytes: 10,
+                is_total_known: partition == 0,
+            });
         let moves = Moves { copies: copies.to_vec(), ..Moves::default() };
-        assert_eq!(copies.map(|copy| moves.is_superseded(&copy)), [true, false, false, false]);
+        let of = |count| moves.progress(&(0..count).map(|index| TopicPartition::new("t", index)).collect());
+        assert_eq!(of(1), CopyProgress { copied_bytes: 6, total_bytes: 20, is_total_known: true });
+        assert_eq!(of(2), CopyProgress { copied_bytes: 14, total_bytes: 30, is_total_known: false });
     }
 }

@@ -33,7 +33,7 @@ use wire::ids::{BrokerId, TopicPartition};
 pub use brokers::{Broker, Cluster};
 pub use configs::{Config, ConfigChange, ConfigSource, Resource};
 pub use connections::Peer;
-pub use copies::{Moves, NewReplica};
+pub use copies::{CopyProgress, Moves, NewReplica};
 pub use details::{Inspect, ReplicaDetails, Selection};
 pub use error::{Error, check};
 pub use log_dirs::{LogDir, Replica};

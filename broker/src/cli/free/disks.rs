@@ -195,6 +195,14 @@ pub(super) async fn measure_brokers_of(admin: &Admin, places: impl IntoIterator<
     measured(&read_some(admin, ids, &mut Failures::default()).await)
 }
 
+/// Has a broker measure [`Disk::room_bytes`] now. Returns `None` if it does not respond.
+pub(super) async fn current_room_bytes(admin: &Admin, place: &Place) -> Option<u64> {
+    let client = BrokerClient { admin, peer: admin.peer(BrokerId(place.broker)).await.ok()? };
+    let report = client.current_space().await.ok()?;
+    let directory = report.directories.iter().find(|directory| directory.path == place.path)?;
+    Some(directory.room_bytes(directory.watermarks.high_free_bytes))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -72,6 +72,14 @@ impl Planner {
         self.options(advised.collect(), disks, allowances)
     }
 
+    pub(super) fn assume_deleted_logs_gone(&mut self) {
+        for BrokerFacts { snapshot, .. } in self.brokers.values_mut() {
+            if let Some(later) = snapshot.targets.after_deletions() {
+                snapshot.targets = later;
+            }
+        }
+    }
+
     pub(super) fn assume_moved(&mut self, Choice { suggestion, directories }: &Choice) {
         for gain in directories {
             for broker in self.brokers.values_mut() {

@@ -32,8 +32,17 @@ impl<'a> Rehearsal<'a> {
     ) -> Self {
         let mut policy = Policy::new(risk_max, disks);
         let mut rehearsal = Self { steps: Vec::new(), short: disks.to_vec(), work, freed: HashMap::new() };
-        for UnderWay { gain, .. } in policy.take_work(work, disks) {
-            rehearsal.reduce_need(&gain.place, gain.freed());
+        let mut awaits_room = false;
+        for UnderWay { gain, kind, .. } in policy.take_work(work, disks) {
+            if kind == WorkKind::RoomElsewhere {
+                awaits_room = true;
+            } else {
+                rehearsal.reduce_need(&gain.place, gain.freed());
+            }
+        }
+        if awaits_room {
+            planner.assume_deleted_logs_gone();
+            options = planner.plan(&rehearsal.short, &policy.allowances);
         }
         while let Some(choice) = policy.pick(&options, &rehearsal.short).cloned() {
             policy.note_taken(&choice, &rehearsal.short);
@@ -75,8 +84,10 @@ impl<'a> Rehearsal<'a> {
     /// The most that a directory could take once the run has ended, and it is online.
     pub(super) fn room_bytes(&self, disk: &Disk) -> u64 {
         let by_steps = self.freed.iter().filter(|((place, _), _)| *place == disk.place);
-        let by_work =
-            self.work.iter().filter(|work| work.gain.place == disk.place && work.kind != WorkKind::Deletion);
+        let by_work = self.work.iter().filter(|work| {
+            work.gain.place == disk.place
+                && !matches!(work.kind, WorkKind::Deletion | WorkKind::RoomElsewhere)
+        });
         let freed_bytes: u64 =
             by_steps.map(|(_, freed)| freed.bytes).chain(by_work.map(|work| work.gain.freed_bytes)).sum();
         let ballast_bytes = if disk.is_full() { disk.return_ballast_bytes } else { 0 };

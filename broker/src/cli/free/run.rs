@@ -34,6 +34,8 @@ const RESURVEY_INTERVAL: Duration = Duration::from_secs(1);
 const DELETION_WAIT_MIN: Duration = Duration::from_secs(45);
 /// The least wait for deleted logs to leave a directory that is not saturated. `file.delete.delay.ms` is 60 s by default.
 const ROOM_WAIT_MIN: Duration = Duration::from_secs(75);
+/// The pause between two surveys during that wait.
+const ROOM_POLL_INTERVAL: Duration = Duration::from_secs(5);
 const REFILLS: &str = "it fills again as its replicas catch up";
 
 pub(super) struct Run<'a> {
@@ -311,7 +313,7 @@ impl Run<'_> {
             awaited.any(|work| work.gain.disk(directories).is_some_and(|disk| policy.needs_space(disk)))
         };
         while is_pending(&self.survey) && began.elapsed() < self.free.wait.max(ROOM_WAIT_MIN) {
-            tokio::time::sleep(RESURVEY_INTERVAL).await;
+            tokio::time::sleep(ROOM_POLL_INTERVAL).await;
             self.look().await?;
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
-use admin::client::Admin;
+use admin::client::{Admin, CopyProgress};
 use admin::terminal::{Progress, bytes, count, duration, printable};
 use wire::ids::TopicPartition;
 
@@ -41,13 +41,6 @@ pub(super) enum End {
     TargetLacksRoom,
 }
 
-/// The progress of the moves that are waited for.
-#[derive(Clone, Copy)]
-struct Copying {
-    copied_bytes: u64,
-    total_bytes: u64,
-}
-
 /// Waits until the directories have enough space or have gained what is expected. After `timeout` without progress,
 /// it says so, with the cause if one is known.
 pub(super) async fn until_freed(
@@ -81,11 +74,14 @@ pub(super) async fn until_freed(
         let freed_bytes = gains.iter().map(|(gain, before)| freed(gain, before)).sum();
         let (copying, mut obstacles) = moves(admin, &expected.moved).await?;
         let target = now.iter().find(|disk| Some(&disk.place) == expected.target.as_ref());
-        if let Some(copying) = copying
-            && let Some(room_bytes) = target.and_then(|disk| disk.room_bytes)
-            && copying.total_bytes.saturating_sub(copying.copied_bytes) > room_bytes
+        if let Some(target) = target
+            && lacks_room(copying, target.room_bytes)
         {
-            return Ok(End::TargetLacksRoom);
+            // The periodic measurement can be older than the one for which the move was chosen.
+            let room_bytes = disks::current_room_bytes(admin, &target.place).await;
+            if lacks_room(moves(admin, &expected.moved).await?.0, room_bytes) {
+                return Ok(End::TargetLacksRoom);
+            }
         }
         if expected.is_uploading {
             let problems =
@@ -98,9 +94,7 @@ pub(super) async fn until_freed(
         activity.observe(freed_bytes + copying.map_or(0, |it| it.copied_bytes));
         work.observe(&now, &Vec::from_iter(waiting.iter().filter_map(|(gain, _)| gain.disk(&now))), expected);
         progress.show(&match copying {
-            Some(Copying { copied_bytes, total_bytes }) => {
-                format!("Copied {} of {}{cause}", bytes(copied_bytes), bytes(total_bytes))
-            }
+            Some(copying) => format!("Copied {copying}{cause}"),
             None => format!("Freed {} of {}{cause}", bytes(freed_bytes), bytes(promised_bytes)),
         });
 
@@ -153,19 +147,19 @@ pub(super) async fn until_returned(admin: &Admin, timeout: Duration) -> anyhow::
 async fn moves(
     admin: &Admin,
     partitions: &BTreeSet<TopicPartition>,
-) -> anyhow::Result<(Option<Copying>, Vec<String>)> {
+) -> anyhow::Result<(Option<CopyProgress>, Vec<String>)> {
     if partitions.is_empty() {
         return Ok((None, Vec::new()));
     }
     let moves = admin.moves().await?;
-    let copies = moves.copies.iter().filter(|copy| partitions.contains(&copy.partition));
-    let copies = copies.filter(|copy| !moves.is_superseded(copy));
     let is_moving = partitions.iter().any(|partition| moves.includes(partition));
-    let copying = Copying {
-        copied_bytes: copies.clone().map(|copy| copy.copied_bytes).sum(),
-        total_bytes: copies.map(|copy| copy.total_bytes).sum(),
-    };
+    let copying = moves.progress(partitions);
     Ok((is_moving.then_some(copying), admin.move_obstacles(&moves, |name| partitions.contains(name)).await))
+}
+
+fn lacks_room(copying: Option<CopyProgress>, room_bytes: Option<u64>) -> bool {
+    let (Some(copying), Some(room_bytes)) = (copying, room_bytes) else { return false };
+    copying.total_bytes.saturating_sub(copying.copied_bytes) > room_bytes
 }
 
 /// Follows the compactions, splits and uploads, which free nothing until a whole segment is done.

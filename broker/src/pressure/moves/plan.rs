@@ -78,6 +78,7 @@ impl Targets {
         for target in &mut later.directories {
             target.room_bytes = target.room_bytes.saturating_add(target.returning_bytes);
             target.usable_bytes = target.usable_bytes.saturating_add(target.returning_bytes);
+            target.returning_bytes = 0;
         }
         Some(later)
     }

@@ -14,7 +14,7 @@ use wire::ids::{BrokerId, TopicPartition};
 use crate::client::{Admin, Guarded, LogDir, only};
 use crate::commands::arguments::{self, Replicas};
 use crate::commands::ids;
-use crate::terminal::{Consent, Failures, Output, Progress, Table, bytes, count, duration, list, printable};
+use crate::terminal::{Consent, Failures, Output, Progress, Table, count, duration, list, printable};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -298,12 +298,12 @@ async fn until_ended(
             return Ok(());
         }
 
-        let copies = || moves.copies.iter().filter(|copy| names.contains(&copy.partition));
-        let copied_bytes = copies().map(|copy| copy.copied_bytes).sum();
-        let total = bytes(copies().map(|copy| copy.total_bytes).sum());
         let obstacles = admin.move_obstacles(&moves, |name| names.contains(name)).await;
         let cause = String::from_iter(obstacles.iter().map(|obstacle| format!("; {obstacle}")));
-        if last.replace((moving, copied_bytes)) != Some((moving, copied_bytes)) {
+        // A new replica also progresses while its future log waits.
+        let copies = moves.copies.iter().filter(|copy| names.contains(&copy.partition));
+        let state = (moving, copies.map(|copy| copy.copied_bytes).sum::<u64>());
+        if last.replace(state) != Some(state) {
             progressed_at = Instant::now();
         }
         ensure!(
@@ -311,11 +311,7 @@ async fn until_ended(
             "the moves have made no progress for {}{cause}. They go on; `plimsoll partition cancel` ends them",
             duration(stall_timeout)
         );
-        progress.show(&format!(
-            "Moving {}: {} of {total}{cause}",
-            count(moving, "partition"),
-            bytes(copied_bytes)
-        ));
+        progress.show(&format!("Moving {}: {}{cause}", count(moving, "partition"), moves.progress(names)));
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
