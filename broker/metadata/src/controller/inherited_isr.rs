@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use wire::ids::{BrokerId, TopicId};
+use wire::ids::{BrokerId, LeaderEpoch, TopicId};
 
 use super::eligibility::Loss;
 use crate::image::{MetadataImage, PartitionImage};
@@ -21,8 +21,14 @@ pub(super) struct InheritedIsrs {
     silent: BTreeSet<BrokerId>,
     /// Whether any of those processes has been heard from.
     has_survivor: bool,
-    /// The ISR before each partition's first change.
-    members: BTreeMap<(TopicId, i32), Vec<BrokerId>>,
+    partitions: BTreeMap<(TopicId, i32), InheritedIsr>,
+}
+
+/// A partition's state before its first change by this controller.
+#[derive(Clone, Debug, Default)]
+pub(super) struct InheritedIsr {
+    pub(super) members: Vec<BrokerId>,
+    pub(super) leader: Option<(BrokerId, LeaderEpoch)>,
 }
 
 impl InheritedIsrs {
@@ -34,7 +40,7 @@ impl InheritedIsrs {
         for topic in image.topics() {
             for (index, partition) in &topic.partitions {
                 if partition.leader.is_none() {
-                    self.members.insert((topic.id, *index), Vec::new());
+                    self.partitions.insert((topic.id, *index), InheritedIsr::default());
                 }
             }
         }
@@ -58,24 +64,23 @@ impl InheritedIsrs {
     pub(super) fn note_change(&mut self, id: (TopicId, i32), before: &PartitionImage, loss: Option<Loss>) {
         if let Some(leader) = before.leader {
             if self.silent.contains(&leader) {
-                self.members.entry(id).or_insert_with(|| before.isr.clone());
+                self.partitions.entry(id).or_insert_with(|| InheritedIsr {
+                    members: before.isr.clone(),
+                    leader: Some((leader, before.leader_epoch)),
+                });
             } else {
                 // It may have committed records without the members that have left.
-                self.members.remove(&id);
+                self.partitions.remove(&id);
             }
         }
-        if let Some(members) = self.members.get_mut(&id) {
+        if let Some(InheritedIsr { members, .. }) = self.partitions.get_mut(&id) {
             members
                 .retain(|member| loss != Some(Loss::Everything(*member)) && before.replicas.contains(member));
         }
     }
 
-    /// Whether this controller has heard from no leader of the partition, so that its logs may have been restored.
-    pub(super) fn includes(&self, id: (TopicId, i32)) -> bool {
-        self.members.contains_key(&id)
-    }
-
-    pub(super) fn members(&self, id: (TopicId, i32)) -> &[BrokerId] {
-        self.members.get(&id).map_or(&[], Vec::as_slice)
+    /// Returns `None` if this controller has heard from a leader of the partition, so that its logs were not restored.
+    pub(super) fn get(&self, id: (TopicId, i32)) -> Option<&InheritedIsr> {
+        self.partitions.get(&id)
     }
 }

@@ -15,7 +15,8 @@
 //! that diverges from another member's does so after the committed records, so both contain them.
 //!
 //! If the controller changes again, the inherited ISR is forgotten. An acknowledged record is still kept: the leader that
-//! wrote it has a high watermark in that epoch, and a log that diverges before the record ends in an earlier one.
+//! wrote it has a high watermark in that epoch, and a log that diverges before the record ends in an earlier one. The
+//! exception is a snapshot from before an unclean election, which then looks like the winner of a second one.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use wire::ids::{BrokerId, DirectoryId, LeaderEpoch, TopicId};
 
 use super::draft::Draft;
 use super::eligibility::Loss;
+use super::inherited_isr::InheritedIsr;
 use super::log_history::LogHistory;
 use super::log_report::{LOG_REPORT_FEATURE, LogEnd, LogReport, LogState};
 use super::min_isr::min_isr;
@@ -98,6 +100,11 @@ impl Recovery<'_> {
         end.offset >= point.offset && agrees
     }
 
+    /// Like [`Self::contains`], but false for a log that has deleted the record.
+    fn has_record(&self, broker: BrokerId, point: LogEnd) -> bool {
+        self.contains(broker, point) && self.history(broker).is_some_and(|it| it.starts_before(point))
+    }
+
     /// The best end among the replicas that last had all committed records. Each of their logs is a prefix of the
     /// committed records or an extension of them, so the best one has every committed record that any of them has.
     fn baseline(&self) -> LogEnd {
@@ -121,16 +128,13 @@ impl Recovery<'_> {
     }
 
     /// The best high watermark. That of a replica outside the members may precede an unclean election, so it counts only
-    /// where a member has its record, or where all members may be stale.
+    /// where a member has its record, or where it proves them stale.
     fn committed(&self) -> LogEnd {
-        let has_record = |member, point| {
-            self.contains(member, point) && self.history(member).is_some_and(|it| it.starts_before(point))
-        };
         let mut best = LogEnd::EMPTY;
         for &broker in &self.partition.replicas {
             let Some(point) = self.history(broker).map(|history| history.committed) else { continue };
-            if self.members().any(|member| member == broker || has_record(member, point))
-                || (self.is_inherited() && self.do_members_end_before(point.epoch))
+            if self.members().any(|member| member == broker || self.has_record(member, point))
+                || self.proves_members_stale(broker, point)
             {
                 best = best.max(point);
             }
@@ -138,11 +142,21 @@ impl Recovery<'_> {
         best
     }
 
-    /// Whether no member has a record of `epoch` or a later one. If an unclean election followed that epoch, it then
-    /// wrote nothing. A log whose records were all deleted may not know its last epoch.
-    fn do_members_end_before(&self, epoch: LeaderEpoch) -> bool {
-        let mut ends = self.members().filter_map(|member| self.end(member));
-        ends.all(|end| end == LogEnd::EMPTY || (end.epoch != LeaderEpoch::NONE && end.epoch < epoch))
+    /// Whether only a restore explains that the members lack the record before `point`, the high watermark of `witness`.
+    /// After an unclean election, some log would have a later epoch, or a member would have committed other records.
+    fn proves_members_stale(&self, witness: BrokerId, point: LogEnd) -> bool {
+        let is_earlier = |broker: BrokerId| match self.end(broker) {
+            None | Some(LogEnd::EMPTY) => true,
+            // A log whose records were all deleted may not know its last epoch.
+            Some(end) => end.epoch != LeaderEpoch::NONE && end.epoch < point.epoch,
+        };
+        let has_other_commits = |member| match self.history(member) {
+            Some(history) => !self.contains(witness, history.committed),
+            None => self.end(member).is_some_and(|end| end != LogEnd::EMPTY),
+        };
+        self.inherited_isr().is_some()
+            && self.partition.replicas.iter().all(|it| is_earlier(*it) || self.has_record(*it, point))
+            && !self.members().any(has_other_commits)
     }
 
     /// The members of the ISR, the ELR, the last known ELR and the inherited ISR.
@@ -150,24 +164,31 @@ impl Recovery<'_> {
         self.last_complete().chain(self.inherited())
     }
 
-    fn is_inherited(&self) -> bool {
-        self.draft.sessions.inherited_isrs.includes(self.id)
+    fn inherited_isr(&self) -> Option<&InheritedIsr> {
+        self.draft.sessions.inherited_isrs.get(self.id)
     }
 
     fn inherited(&self) -> impl Iterator<Item = BrokerId> + Clone {
-        let members = self.draft.sessions.inherited_isrs.members(self.id).iter().copied();
+        let members = self.inherited_isr().into_iter().flat_map(|isr| &isr.members).copied();
         members.filter(|member| self.partition.replicas.contains(member))
     }
 
-    /// The replicas that may still be starting, and are worth a wait. After a restore, any of them can show that the
-    /// members are stale.
+    /// The replicas that may still be starting, and are worth a wait: the members of the inherited ISR, and all others if
+    /// every member may be stale. The inherited leader is not if it has a record of its own epoch.
     fn starting_replicas(&self) -> Vec<BrokerId> {
         let Draft { sessions, now, .. } = self.draft;
-        if !self.is_inherited() || *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
+        let Some(InheritedIsr { members, leader }) = self.inherited_isr() else { return Vec::new() };
+        if *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
             return Vec::new();
         }
-        let replicas = self.partition.replicas.iter().copied();
-        replicas.filter(|broker| self.draft.reports_logs(*broker) && self.end(*broker).is_none()).collect()
+        let mut awaited = self.partition.replicas.clone();
+        if let Some((leader, epoch)) = *leader
+            && self.end(leader).is_some_and(|end| end.epoch == epoch)
+        {
+            awaited.retain(|broker| members.contains(broker));
+        }
+        awaited.retain(|broker| self.draft.reports_logs(*broker) && self.end(*broker).is_none());
+        awaited
     }
 
     fn last_complete(&self) -> impl Iterator<Item = BrokerId> + Clone {

@@ -149,32 +149,53 @@ fn the_high_watermark_of_another_replica_chooses_between_diverged_members_and_ov
 }
 
 #[test]
-fn a_replica_outside_an_inherited_isr_is_awaited_for_25_seconds() {
-    for (seconds, leader) in [(24, None), (25, Some(1))] {
-        let mut cluster = expired_cluster_with_two_in_sync();
-        start_with_log(&mut cluster, 1, &[0, 1]);
+fn a_replica_outside_an_inherited_isr_is_awaited_unless_the_leader_has_a_record_of_its_epoch() {
+    for (has_written, seconds, leader) in [(true, 0, Some(1)), (false, 24, None), (false, 25, Some(1))] {
+        let mut cluster = Cluster::new(&[1, 2, 3]);
+        cluster.stop(&[1]);
+        cluster.start_clean(1);
+        cluster.set_isr(&[1, 2]).unwrap();
+        cluster.elect(0).unwrap();
+        let log = [0, if has_written { cluster.partition().leader_epoch.0 } else { 0 }];
+        cluster.stop(&[3]);
+        cluster.fail_over();
+        cluster.expire();
         start_with_log(&mut cluster, 2, &[0]);
+        start_with_log(&mut cluster, 1, &log);
         cluster.now += Duration::from_secs(seconds);
         cluster.unfence(1);
-        cluster.report_log(1, 0, &[0, 1]);
+        cluster.report_log(1, 0, &log);
         assert_eq!(cluster.leader(), leader);
     }
 }
 
-/// The other logs may be those of a member after an unclean election: with a later record, or with none left.
+/// The other logs may be those of a member after an unclean election: with other commits, a later record, or none left.
 #[test]
-fn after_a_second_controller_change_a_high_watermark_overrules_only_earlier_epochs() {
-    for (eligible, start, leader) in [(&[0, 0, 0][..], 0, 1), (&[0, 2], 0, 3), (&[-1, -1, -1], 3, 3)] {
+fn after_a_second_controller_change_a_high_watermark_overrules_only_uncommitted_records_of_earlier_epochs() {
+    for (eligible, start, high_watermark, leader) in
+        [(&[0, 0, 0][..], 0, 1, 1), (&[0, 0, 0], 0, 2, 3), (&[0, 2], 0, 1, 3), (&[-1, -1, -1], 3, 0, 3)]
+    {
         let mut cluster = expired_cluster();
         cluster.fail_over();
         cluster.start_unclean(3);
-        cluster.report_log(3, start, eligible);
+        cluster.report_committed(3, start, eligible, high_watermark);
         start_with_log(&mut cluster, 2, &[0]);
         assert_eq!(cluster.leader(), None);
         cluster.start_unclean(1);
         cluster.report_committed(1, 0, &[0, 1], 2);
         assert_eq!(cluster.leader(), Some(leader), "{eligible:?}");
     }
+}
+
+#[test]
+fn a_high_watermark_does_not_overrule_a_later_epoch_when_the_members_are_empty() {
+    let mut cluster = expired_cluster();
+    cluster.fail_over();
+    start_with_log(&mut cluster, 3, &[]);
+    start_with_log(&mut cluster, 2, &[0, 2]);
+    cluster.start_unclean(1);
+    cluster.report_committed(1, 0, &[0, 1], 2);
+    assert_eq!(cluster.leader(), Some(2));
 }
 
 #[test]

@@ -67,6 +67,18 @@ fn weight_of_unclean_elections(step: usize, state: &State, (id, action): (i32, A
     }
 }
 
+/// The leaders stop after each commit, and the next one is elected uncleanly.
+fn weight_of_alternating_leaders(_: usize, state: &State, (id, action): (i32, Action)) -> u32 {
+    let has_committed = state.committed.last() == Some(&state.cluster.partition().leader_epoch.0);
+    match action {
+        Action::Stop if has_committed && state.cluster.leader() == Some(id) => 100,
+        Action::ElectUnclean => 100,
+        Action::Fetch | Action::JoinIsr if !has_committed => 20,
+        Action::Append | Action::Start | Action::LeaveIsr => 20,
+        _ => 1,
+    }
+}
+
 type Weight = fn(usize, &State, (i32, Action)) -> u32;
 
 fn draw_history(model: Elections, first: &State, weight: Weight, random: &mut StdRng) -> Vec<Moment> {
@@ -107,6 +119,12 @@ fn restore_of_one<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a>
     let mut times = [crash; 4];
     times[random.random_range(1..4)] = random.random_range(0..crash);
     (times, &history[crash].acknowledged)
+}
+
+/// All nodes crash, and lose nothing.
+fn crash_of_all<'a>(history: &'a [Moment], random: &mut StdRng) -> Restore<'a> {
+    let crash = random.random_range(0..STEPS);
+    ([crash; 4], &history[crash].state.committed)
 }
 
 /// Returns whether a snapshot had diverged from the committed records. The controller changes again before the step
@@ -204,12 +222,25 @@ fn soak_no_snapshot_from_before_an_unclean_election_replaces_an_acknowledged_rec
 #[test]
 fn a_controller_change_during_a_recovery_costs_no_acknowledged_record() {
     check(0..200, weight_of_crashes, restore_of_acknowledged, true);
-    check(0..50, weight_of_unclean_elections, restore_of_one, true);
 }
 
 #[test]
 #[ignore = "long"]
 fn soak_no_controller_change_during_a_recovery_costs_an_acknowledged_record() {
     check(200..10_000, weight_of_crashes, restore_of_acknowledged, true);
-    check(50..5_000, weight_of_unclean_elections, restore_of_one, true);
+}
+
+#[test]
+fn a_crash_undoes_no_unclean_election() {
+    for has_failover in [false, true] {
+        check(0..200, weight_of_alternating_leaders, crash_of_all, has_failover);
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn soak_no_crash_undoes_an_unclean_election() {
+    for has_failover in [false, true] {
+        check(200..5_000, weight_of_alternating_leaders, crash_of_all, has_failover);
+    }
 }
