@@ -154,7 +154,7 @@ impl Recovery<'_> {
             Some(history) => !self.contains(witness, history.committed),
             None => self.end(member).is_some_and(|end| end != LogEnd::EMPTY),
         };
-        self.inherited_isr().is_some()
+        self.may_all_members_be_stale()
             && self.partition.replicas.iter().all(|it| is_earlier(*it) || self.has_record(*it, point))
             && !self.members().any(has_other_commits)
     }
@@ -173,19 +173,24 @@ impl Recovery<'_> {
         members.filter(|member| self.partition.replicas.contains(member))
     }
 
+    /// Whether every member's log may be a snapshot from before its return to the ISR. The inherited leader's is none if
+    /// it has a record of its own epoch.
+    fn may_all_members_be_stale(&self) -> bool {
+        let Some(inherited) = self.inherited_isr() else { return false };
+        let Some((leader, epoch)) = inherited.leader else { return true };
+        self.end(leader).is_none_or(|end| end.epoch != epoch)
+    }
+
     /// The replicas that may still be starting, and are worth a wait: the members of the inherited ISR, and all others if
-    /// every member may be stale. The inherited leader is not if it has a record of its own epoch.
+    /// those may be stale.
     fn starting_replicas(&self) -> Vec<BrokerId> {
         let Draft { sessions, now, .. } = self.draft;
-        let Some(InheritedIsr { members, leader }) = self.inherited_isr() else { return Vec::new() };
         if *now >= sessions.expected_with(self.last_complete()) + INHERITED_WAIT {
             return Vec::new();
         }
-        let mut awaited = self.partition.replicas.clone();
-        if let Some((leader, epoch)) = *leader
-            && self.end(leader).is_some_and(|end| end.epoch == epoch)
-        {
-            awaited.retain(|broker| members.contains(broker));
+        let mut awaited: Vec<BrokerId> = self.inherited().collect();
+        if self.may_all_members_be_stale() {
+            awaited.clone_from(&self.partition.replicas);
         }
         awaited.retain(|broker| self.draft.reports_logs(*broker) && self.end(*broker).is_none());
         awaited

@@ -198,6 +198,21 @@ fn a_high_watermark_does_not_overrule_a_later_epoch_when_the_members_are_empty()
     assert_eq!(cluster.leader(), Some(2));
 }
 
+/// A restore has abandoned the later epoch, and the members have not checkpointed their first commit since.
+#[test]
+fn no_high_watermark_overrules_an_inherited_leader_with_a_record_of_its_epoch() {
+    let mut cluster = Cluster::new(&[1, 2, 3]);
+    cluster.set_isr(&[1, 2]).unwrap();
+    cluster.fail_over();
+    cluster.expire();
+    cluster.start_unclean(3);
+    cluster.report_committed(3, 0, &[1], 1);
+    for id in [1, 2] {
+        start_with_log(&mut cluster, id, &[0, 0]);
+    }
+    assert_ne!(cluster.leader().unwrap(), 3);
+}
+
 #[test]
 fn no_high_watermark_overrules_the_members_once_a_leader_was_heard_from() {
     let mut cluster = failed_over_cluster();
