@@ -173,8 +173,8 @@ impl Recovery<'_> {
         members.filter(|member| self.partition.replicas.contains(member))
     }
 
-    /// Whether every member's log may be a snapshot from before its return to the ISR. The inherited leader's is none if
-    /// it has a record of its own epoch.
+    /// Whether every member's log may be a snapshot from before its return to the ISR. The inherited leader's log is
+    /// current if it has a record of its own epoch.
     fn may_all_members_be_stale(&self) -> bool {
         let Some(inherited) = self.inherited_isr() else { return false };
         let Some((leader, epoch)) = inherited.leader else { return true };
