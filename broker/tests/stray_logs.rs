@@ -133,12 +133,15 @@ async fn topics_are_rebuilt_from_the_most_complete_replica() {
     cluster.stop().await;
 }
 
-/// Only a stray's checkpoint has the full name, and a full disk has no room for one.
-#[tokio::test(flavor = "multi_thread")]
-async fn an_empty_topic_is_rebuilt_under_its_full_name_if_one_stray_has_a_checkpoint() {
+/// Rebuilds a topic of two partitions, whose first has `records` and whose second has only a shortened name. Only a
+/// stray's checkpoint has the full name, and a full disk has no room for one.
+async fn rebuild_with_one_shortened_name(records: &[&str]) {
     let topic = "t".repeat(249);
     let mut cluster = Cluster::start(2).await;
     cluster.create_partitions_on(&topic, &[&[2], &[2]]).await;
+    for record in records {
+        cluster.produce_until_accepted(&topic, record, 100).await;
+    }
     let disk = cluster.member(2).disk.path().to_owned();
     let exists = |index| disk.join(format!("{topic}-{index}/partition.metadata")).exists();
     until("both logs exist", async || exists(0) && exists(1)).await;
@@ -148,17 +151,28 @@ async fn an_empty_topic_is_rebuilt_under_its_full_name_if_one_stray_has_a_checkp
     until("both logs are strays", async || cluster.strays(2).await.len() == 2).await;
     // Until it restarts, the broker remembers the names.
     cluster.stop_member(2).await;
-    let stray = names(&disk).into_iter().find(|name| name.ends_with("-stray")).unwrap();
-    fs::remove_file(disk.join(stray).join("recovery-point-offset-checkpoint")).unwrap();
+    let second =
+        names(&disk).into_iter().find(|name| name.contains("-1.") && name.ends_with("-stray")).unwrap();
+    fs::remove_file(disk.join(second).join("recovery-point-offset-checkpoint")).unwrap();
     cluster.start_member(2).await;
 
     let plan = cluster.plimsoll(2, &["rebuild-topics", "--allow-missing"]).await.unwrap();
     for index in [0, 1] {
         assert!(plan.contains(&format!("{topic}-{index}: replicas [2]")), "{plan}");
     }
-    cluster.produce_until_accepted(&topic, "a", 100).await;
-    assert_eq!(cluster.read_all(&topic).await, ["a"]);
+    cluster.produce_until_accepted(&topic, "new", 100).await;
+    assert_eq!(cluster.read_all(&topic).await, [records, &["new"]].concat());
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_topic_is_rebuilt_under_its_full_name_if_a_stray_has_a_shortened_one() {
+    rebuild_with_one_shortened_name(&["old"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_topic_is_rebuilt_under_its_full_name_if_one_stray_has_a_checkpoint() {
+    rebuild_with_one_shortened_name(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
