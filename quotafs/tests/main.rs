@@ -14,6 +14,7 @@ mod conformance;
 mod copy_on_write;
 mod directories_with_limits;
 mod faults;
+mod file_acls;
 mod full_like_tmpfs;
 mod killed_inside;
 mod mappings;

@@ -125,7 +125,6 @@ pub fn command() -> clap::Command {
 }
 
 /// Runs the command that the process was called with.
-#[must_use]
 pub fn run() -> ExitCode {
     let arguments = Arguments::parse();
     let default = match &arguments.command {
@@ -142,7 +141,6 @@ pub fn run() -> ExitCode {
 }
 
 /// Runs a command line, the program's name first, in a process that has set up its own logging.
-#[must_use]
 pub fn run_from(words: impl IntoIterator<Item = String>) -> ExitCode {
     match Arguments::try_parse_from(words) {
         Ok(arguments) => report(execute(arguments.command)),

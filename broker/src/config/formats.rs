@@ -46,7 +46,7 @@ fn is_replica(item: &str) -> bool {
 fn host_limit(item: &str) -> Option<(&str, usize)> {
     let (host, count) = item.rsplit_once(':')?;
     let host = host.trim().trim_start_matches('[').trim_end_matches(']');
-    Some((host, count.trim().parse().ok()?)).filter(|_| !host.is_empty())
+    if host.is_empty() { None } else { Some((host, count.trim().parse().ok()?)) }
 }
 
 /// The hosts and counts in `max.connections.per.ip.overrides`.

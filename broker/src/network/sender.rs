@@ -24,7 +24,7 @@ const COPY_BYTES: usize = 256 << 10;
 const COPY_BYTES_MIN: usize = 16 << 10;
 
 /// Responses that are sent together.
-pub(super) type Frames = SmallVec<[Frame; 1]>;
+pub(super) type Frames = SmallVec<Frame, 1>;
 
 /// The reason why a response was not completely sent. The connection must be closed.
 #[derive(Debug, thiserror::Error)]

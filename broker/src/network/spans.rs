@@ -18,14 +18,14 @@ use super::service::Api;
 pub(super) struct RequestSpans {
     peer: SocketAddr,
     apis: &'static [Api],
-    client_id: Option<SmallVec<[u8; 32]>>,
+    client_id: Option<SmallVec<u8, 32>>,
     /// The spans by API key. They are in an `Arc` because cloning a `Span` costs a lookup in the subscriber.
-    spans: SmallVec<[(i16, Arc<Span>); 4]>,
+    spans: SmallVec<(i16, Arc<Span>), 4>,
 }
 
 impl RequestSpans {
     pub(super) const fn new(peer: SocketAddr, apis: &'static [Api]) -> Self {
-        Self { peer, apis, client_id: None, spans: SmallVec::new_const() }
+        Self { peer, apis, client_id: None, spans: SmallVec::new() }
     }
 
     pub(super) fn of(&mut self, header: &RequestHeader) -> Arc<Span> {

@@ -15,7 +15,7 @@ use super::admission::wait_until;
 /// poll and wakes another Tokio worker thread.
 pub(super) struct TaskQueue<T> {
     /// The usual single item needs no allocation. Popping shifts the others, so the capacity must be small.
-    items: Mutex<SmallVec<[T; 1]>>,
+    items: Mutex<SmallVec<T, 1>>,
     capacity: usize,
     has_room: Notify,
     is_closed: AtomicBool,

@@ -149,6 +149,6 @@ async fn connection_limits(config: &BrokerConfig, node: &NodeConfig) -> Connecti
         per_ip: limits.connections_per_ip_max,
         overrides,
         per_second: config.max_connection_creation_rate.unsigned_abs(),
-        inter_broker_listener: Some(node.inter_broker_listener.clone()).filter(|_| node.listeners.len() > 1),
+        inter_broker_listener: (node.listeners.len() > 1).then(|| node.inter_broker_listener.clone()),
     }
 }

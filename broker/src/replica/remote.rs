@@ -185,10 +185,8 @@ impl Partition {
             let batches = batches.into_bytes();
             Ok::<_, PartitionError>(CommittedRecords { batches, aborted })
         };
-        Some(read.await)
-            .filter(|_| !self.is_offloaded(from))
-            .transpose()
-            .map_err(|error| error.response_error())
+        let read = read.await;
+        (!self.is_offloaded(from)).then_some(read).transpose().map_err(|error| error.response_error())
     }
 
     /// Finds the first record, local or remote, whose timestamp is at least `timestamp_ms`.

@@ -10,7 +10,7 @@ use crate::lifecycle::Metadata;
 
 impl Tiering {
     pub(super) async fn keep_store(&self, me: BrokerId, metadata: &watch::Receiver<Metadata>) {
-        for round in 0.. {
+        for round in 0..=u128::MAX {
             // Continue even if the probe fails: the store reports its own failures, and a full store still accepts
             // deletes.
             let probed = self.tier().probe(me).await;

@@ -53,7 +53,7 @@ fn count(memory: *mut c_void, sign: isize) -> *mut c_void {
 
 // SAFETY: This and the following functions have the signatures and the behaviour of those that they replace.
 #[unsafe(no_mangle)]
-extern "C" fn malloc(size: usize) -> *mut c_void {
+unsafe extern "C" fn malloc(size: usize) -> *mut c_void {
     count(__libc_malloc(size), 1)
 }
 

@@ -223,7 +223,7 @@ async fn a_follower_catches_up_with_a_leader_that_keeps_offloading() {
     .await;
 
     let keep_writing = async {
-        for offset in 10.. {
+        for offset in 10..usize::MAX {
             append(&cluster, "t", offset..offset + 1).await;
             if offset == 20 {
                 store.repair();

@@ -37,7 +37,7 @@ impl Preallocation {
     fn new(bytes: usize) -> Option<Self> {
         let bytes_max = PREALLOCATED_BYTES_MAX.load(Ordering::Relaxed);
         let add = |total: usize| total.checked_add(bytes).filter(|total| *total <= bytes_max);
-        PREALLOCATED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok().map(|_| Self(bytes))
+        PREALLOCATED_BYTES.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok().map(|_| Self(bytes))
     }
 }
 

@@ -96,7 +96,7 @@ impl Active {
         let most = only.hits.unwrap_or(u64::MAX);
         let taken = self
             .taken
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |taken| (taken < most).then_some(taken + 1));
+            .try_update(Ordering::AcqRel, Ordering::Acquire, |taken| (taken < most).then_some(taken + 1));
         taken.ok().map(|taken| taken + 1)
     }
 

@@ -28,14 +28,14 @@ pub(super) fn entries(
         if entry.name == "." || entry.name == ".." {
             let mut found = attributes(&volume.attributes(id)?);
             found.ino = INodeNo(entry.number);
-            return Ok(!reply.add(found.ino, entry.next, entry.name, &ttl, &found, Generation(0)));
+            return Ok(!reply.add(entry.next, entry.name, &ttl, &found, Generation(0)));
         }
         let found = match volume.lookup(id, entry.name) {
             Err(Errno::NOENT) => return Ok(true),
             found => found?,
         };
         let (attributes, ttl) = entry_attributes(&found, caching);
-        let full = reply.add(attributes.ino, entry.next, entry.name, &ttl, &attributes, Generation(0));
+        let full = reply.add(entry.next, entry.name, &ttl, &attributes, Generation(0));
         if full {
             volume.forget(found.attributes.id, 1);
         }

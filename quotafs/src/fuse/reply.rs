@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use fuser::{
-    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, OpenAccMode, ReplyAttr, ReplyCreate,
-    ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen,
-    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, StatxAttr,
+    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, OpenAccMode, ReplyAttr,
+    ReplyCopyFileRange, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry,
+    ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, StatxAttr,
 };
 use rustix::io::Errno;
 
@@ -116,7 +116,7 @@ impl_send_reply! {
         let (attributes, ttl) = entry_attributes(&entry, caching);
         reply.created(&ttl, &attributes, Generation(0), FileHandle(handle.0), open_flags(access, caching))
     };
-    ReplyLseek, u64: |reply, offset, _| reply.offset(i64::try_from(offset).unwrap_or(i64::MAX));
+    ReplyLseek, u64: |reply, offset, _| reply.offset(offset);
     ReplyStatx, StatxAttr: |reply, found, caching| reply.statx(&ttl(caching), &found);
     ReplyStatfs, Filesystem: |reply, space, _| reply.statfs(
         space.blocks,
@@ -155,6 +155,19 @@ impl SendReply<usize> for ReplyWrite {
 
     fn bytes(written: &usize) -> Option<u64> {
         Some(*written as u64)
+    }
+}
+
+impl SendReply<usize> for ReplyCopyFileRange {
+    fn send_reply(self, result: Result<usize>, _: Caching) {
+        match result {
+            Ok(copied) => self.copied(copied as u64),
+            Err(error) => self.error(errno(error)),
+        }
+    }
+
+    fn bytes(copied: &usize) -> Option<u64> {
+        Some(*copied as u64)
     }
 }
 

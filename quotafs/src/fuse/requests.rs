@@ -3,13 +3,13 @@
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
-use std::time::SystemTime;
 
 use fuser::{
-    AccessFlags, BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, INodeNo, IoctlFlags, KernelConfig,
-    LockOwner, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx,
-    ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow, WriteFlags,
+    AccessFlags, CopyFileRangeFlags, FallocateFlags, FileHandle, FileType, Filesystem, INodeNo, IoctlFlags,
+    KernelConfig, LockOwner, Mode, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr, ReplyCopyFileRange,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl,
+    ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, RequestId,
+    SecurityContext, SetAttr, StatxAttr, StatxMask, TimeOrNow, Whence, WriteFlags, XattrFlags,
 };
 use rustix::io::Errno;
 
@@ -30,8 +30,25 @@ fn handle(number: FileHandle) -> HandleId {
     HandleId(number.0)
 }
 
-fn owner(fuser::Owner { uid, gid }: fuser::Owner, umask: u32) -> Owner {
-    Owner { uid, gid, umask }
+fn owner(fuser::Owner { uid, gid, .. }: fuser::Owner, umask: Mode) -> Owner {
+    Owner { uid, gid, umask: permissions(umask) }
+}
+
+fn permissions(mode: Mode) -> u32 {
+    mode.bits().into()
+}
+
+/// The file type bits of `st_mode`.
+fn type_bits(kind: FileType) -> u32 {
+    match kind {
+        FileType::RegularFile => libc::S_IFREG,
+        FileType::Directory => libc::S_IFDIR,
+        FileType::Symlink => libc::S_IFLNK,
+        FileType::NamedPipe => libc::S_IFIFO,
+        FileType::Socket => libc::S_IFSOCK,
+        FileType::CharDevice => libc::S_IFCHR,
+        FileType::BlockDevice => libc::S_IFBLK,
+    }
 }
 
 fn time(time: TimeOrNow) -> Time {
@@ -47,9 +64,14 @@ impl Filesystem for Server {
         Ok(())
     }
 
-    fn destroy(&mut self) {
+    fn destroy(&self) {
         // Ignore a send error, which only means that nobody is waiting for the unmount.
         let _ = self.ended.send(());
+    }
+
+    fn interrupt(&self, _: &Request, _: RequestId) -> Result<(), fuser::Errno> {
+        // Calls are not interruptible, as on a local disk. The default method also logs a warning.
+        Err(fuser::Errno::ENOSYS)
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -69,7 +91,7 @@ impl Filesystem for Server {
 
     fn forget(&self, request: &Request, number: INodeNo, lookups: u64) {
         self.volume.forget(inode(number), lookups);
-        self.turns.after_forget(request.unique().0);
+        self.turns.after_forget(request.request_id().0);
     }
 
     fn getattr(&self, request: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
@@ -86,7 +108,6 @@ impl Filesystem for Server {
         request: &Request,
         number: INodeNo,
         _: Option<FileHandle>,
-        _: u32,
         _: StatxMask,
         reply: ReplyStatx,
     ) {
@@ -102,21 +123,12 @@ impl Filesystem for Server {
         &self,
         request: &Request,
         number: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _ctime: Option<SystemTime>,
+        SetAttr { mode, uid, gid, size, atime, mtime, .. }: SetAttr,
         fh: Option<FileHandle>,
-        _crtime: Option<SystemTime>,
-        _chgtime: Option<SystemTime>,
-        _bkuptime: Option<SystemTime>,
-        _flags: Option<BsdFileFlags>,
         kills_privileges: bool,
         reply: ReplyAttr,
     ) {
+        let mode = mode.map(permissions);
         let accessed = atime.map(time);
         let modified = mtime.map(time);
         let change = Change { mode, uid, gid, size, accessed, modified, kills_privileges };
@@ -139,14 +151,17 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         rdev: u32,
         caller: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
+        let mode = type_bits(kind) | permissions(mode);
         self.change_name(call(Operation::Mknod, request), (parent, Some(name)), reply, move |volume| {
             volume.make(parent, &new, &New::Node(mode, rdev.into()), owner(caller, umask))
         });
@@ -157,15 +172,16 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         caller: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         self.change_name(call(Operation::Mkdir, request), (parent, Some(name)), reply, move |volume| {
-            volume.make(parent, &new, &New::Directory(mode), owner(caller, umask))
+            volume.make(parent, &new, &New::Directory(permissions(mode)), owner(caller, umask))
         });
     }
 
@@ -192,13 +208,14 @@ impl Filesystem for Server {
         name: &OsStr,
         target: &Path,
         caller: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         let target = target.to_owned();
         self.change_name(call(Operation::Symlink, request), (parent, Some(name)), reply, move |volume| {
-            volume.make(parent, &new, &New::Symlink(target), owner(caller, 0))
+            volume.make(parent, &new, &New::Symlink(target), owner(caller, Mode::empty()))
         });
     }
 
@@ -257,18 +274,20 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _kills_privileges: bool,
         caller: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let parent = inode(parent);
         let new = name.to_owned();
         self.change_name(call(Operation::Create, request), (parent, Some(name)), reply, move |volume| {
-            let (entry, open) = volume.create(parent, &new, mode, flags, owner(caller, umask))?;
-            Ok((entry, open, OpenFlags(flags).acc_mode()))
+            let (entry, open) =
+                volume.create(parent, &new, permissions(mode), flags.0, owner(caller, umask))?;
+            Ok((entry, open, flags.acc_mode()))
         });
     }
 
@@ -276,17 +295,19 @@ impl Filesystem for Server {
         &self,
         request: &Request,
         parent: INodeNo,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _kills_privileges: bool,
         caller: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let parent = inode(parent);
         self.serve(call(Operation::Create, request), (parent, None), reply, move |volume| {
-            let (entry, open) = volume.create_unnamed(parent, mode, flags, owner(caller, umask))?;
-            Ok((entry, open, OpenFlags(flags).acc_mode()))
+            let (entry, open) =
+                volume.create_unnamed(parent, permissions(mode), flags.0, owner(caller, umask))?;
+            Ok((entry, open, flags.acc_mode()))
         });
     }
 
@@ -457,7 +478,7 @@ impl Filesystem for Server {
         fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let open = handle(fh);
@@ -465,7 +486,7 @@ impl Filesystem for Server {
         let call = ranged(Operation::Fallocate, request, offset, length);
         self.serve_with_plan(call, (inode(number), None), reply, move |volume, _, plan| {
             refuse_if_full(plan, volume, (open, offset, length))?;
-            volume.allocate(open, offset, length, mode, privileged)
+            volume.allocate(open, offset, length, mode.bits(), privileged)
         });
     }
 
@@ -474,13 +495,17 @@ impl Filesystem for Server {
         request: &Request,
         number: INodeNo,
         fh: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
         let open = handle(fh);
+        let whence = match whence {
+            Whence::Data => libc::SEEK_DATA,
+            Whence::Hole => libc::SEEK_HOLE,
+        };
         self.serve(call(Operation::Lseek, request), (inode(number), None), reply, move |volume| {
-            volume.seek(open, offset, whence)
+            volume.seek(open, offset.cast_signed(), whence)
         });
     }
 
@@ -495,7 +520,7 @@ impl Filesystem for Server {
         offset_out: u64,
         length: u64,
         _: CopyFileRangeFlags,
-        reply: ReplyWrite,
+        reply: ReplyCopyFileRange,
     ) {
         let from = (handle(fh_in), offset_in);
         let to = (handle(fh_out), offset_out);
@@ -611,15 +636,17 @@ impl Filesystem for Server {
         number: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        kills_setgid: bool,
         reply: ReplyEmpty,
     ) {
         let id = inode(number);
         let name = name.to_owned();
         let value = value.to_vec();
         self.serve(call(Operation::Setxattr, request), (id, None), reply, move |volume| {
-            volume.set_extended(id, &name, &value, flags)
+            volume.set_extended(id, &name, &value, flags.bits())?;
+            if kills_setgid { volume.clear_setgid(id) } else { Ok(()) }
         });
     }
 

@@ -66,7 +66,7 @@ impl Workers {
             return Some(InlinePermit(None));
         }
         let taken =
-            self.permits.fetch_update(Ordering::AcqRel, Ordering::Acquire, |permits| permits.checked_sub(1));
+            self.permits.try_update(Ordering::AcqRel, Ordering::Acquire, |permits| permits.checked_sub(1));
         taken.is_ok().then_some(InlinePermit(Some(&self.permits)))
     }
 

@@ -253,8 +253,7 @@ fn config(volume: &Volume, threads: usize) -> fuser::Config {
     let mut config = fuser::Config::default();
     config.mount_options = vec![
         MountOption::FSName(volume.root().display().to_string()),
-        // fuser passes `MountOption::Subtype` only to `fusermount3`, and this form to the kernel too.
-        MountOption::CUSTOM(format!("subtype={SUBTYPE}")),
+        MountOption::Subtype(SUBTYPE.to_owned()),
         MountOption::DefaultPermissions,
     ];
     if rustix::process::geteuid().is_root() {

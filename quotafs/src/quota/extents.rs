@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 /// The unit of quota accounting, equal to a tmpfs page.
 pub const BLOCK_BYTES: u64 = 4096;
@@ -26,7 +26,7 @@ pub fn blocks_within(offset: u64, length: u64) -> Range<u64> {
 /// A file without holes has one run, which is stored inline to save memory with many files.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extents {
-    runs: SmallVec<[Range<u64>; 1]>,
+    runs: SmallVec<Range<u64>, 1>,
     blocks: u64,
 }
 
@@ -93,7 +93,7 @@ impl Extents {
         }
         let first = self.runs.partition_point(|run| run.end <= blocks.start);
         let last = self.runs.partition_point(|run| run.start < blocks.end);
-        let (mut kept, mut held): (SmallVec<[Range<u64>; 2]>, _) = (smallvec![], 0);
+        let (mut kept, mut held): (SmallVec<Range<u64>, 2>, _) = (SmallVec::new(), 0);
         for run in self.runs.get(first..last).unwrap_or_default() {
             held += run.end - run.start;
             kept.extend(
@@ -101,8 +101,7 @@ impl Extents {
             );
         }
         let removed = held - kept.iter().map(|run| run.end - run.start).sum::<u64>();
-        self.runs.drain(first..last);
-        self.runs.insert_many(first, kept);
+        self.runs.splice(first..last, kept);
         self.blocks -= removed;
         removed
     }

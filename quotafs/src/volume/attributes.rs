@@ -124,6 +124,14 @@ impl Volume {
         drop_privileges(&*inode.descriptor(&self.backing)?)
     }
 
+    /// Clears the setgid bit, as setting an ACL must if the caller is not in the file's group.
+    pub(crate) fn clear_setgid(&self, id: InodeId) -> Result<()> {
+        let inode = self.inode(id)?;
+        self.before_attributes(&inode)?;
+        let descriptor = inode.descriptor(&self.backing)?;
+        chmod(by_descriptor(&descriptor), Mode::from_raw_mode(fstat(&*descriptor)?.st_mode) - Mode::SGID)
+    }
+
     /// Where a symbolic link points.
     pub fn target(&self, id: InodeId) -> Result<Vec<u8>> {
         let descriptor = self.inode(id)?.descriptor(&self.backing)?;

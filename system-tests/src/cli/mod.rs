@@ -130,7 +130,6 @@ impl Machines {
 }
 
 /// Parses the command line and runs the command.
-#[must_use]
 pub fn main() -> ExitCode {
     let CommandLine { command, run } = CommandLine::parse();
     let command = command.unwrap_or(Command::Run(run));

@@ -54,7 +54,7 @@ impl MonitoredDisk {
 
     /// Detects and logs stalls.
     pub(super) async fn monitor(&self, timeout: Option<Duration>) -> Infallible {
-        let Some(timeout) = timeout else { return std::future::pending().await };
+        let Some(timeout) = timeout else { std::future::pending::<!>().await };
         let directory = self.path("").display().to_string();
         let mut suspect = None;
         let mut checks = 0;

@@ -1,7 +1,7 @@
 //! Gives a run's allocations the same addresses each time.
 //!
-//! Addresses can decide an order. `parking_lot`, for one, hands a lock over fairly or not depending on which other locks
-//! have the same hash. `calloc` is left to the C library, which uses it for threads outside of their turns.
+//! Addresses can decide an order. `parking_lot`, for one, queues the threads that wait for a lock by the hash of its
+//! address. `calloc` is left to the C library, which uses it for threads outside of their turns.
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
@@ -80,7 +80,7 @@ fn size_of_own(block: *mut c_void) -> Option<usize> {
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn malloc(size_bytes: usize) -> *mut c_void {
+unsafe extern "C" fn malloc(size_bytes: usize) -> *mut c_void {
     take(size_bytes, UNIT_BYTES).unwrap_or_else(|| __libc_malloc(size_bytes))
 }
 
@@ -96,7 +96,8 @@ unsafe extern "C" fn realloc(block: *mut c_void, size_bytes: usize) -> *mut c_vo
         // SAFETY: the block is null or the C library's.
         return unsafe { __libc_realloc(block, size_bytes) };
     };
-    let new = malloc(size_bytes);
+    // SAFETY: it has no preconditions.
+    let new = unsafe { malloc(size_bytes) };
     if !new.is_null() {
         // SAFETY: both blocks have that many bytes.
         unsafe { std::ptr::copy_nonoverlapping(block.cast::<u8>(), new.cast(), old_bytes.min(size_bytes)) };

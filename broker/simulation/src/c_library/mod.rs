@@ -2,6 +2,10 @@
 //!
 //! The linker prefers these definitions to the library's. On the simulator's own threads they call the real function.
 //! A call that is not replaced cannot reach the real system, because [`forbid_real_system_calls`] ends the run.
+#![expect(
+    suspicious_runtime_symbol_definitions,
+    reason = "`Pointer` and `Text` are transparent wrappers of pointers"
+)]
 
 /// Defines functions of the C library. Each body returns a `Result` with an error number, and runs only on simulated
 /// threads. The names in brackets share it.

@@ -72,8 +72,17 @@ fn list(descriptor: c_int) -> os::Result<*mut Listing> {
     Ok(Box::into_raw(Box::new(Listing { descriptor, left, current: zeroed() })))
 }
 
+#[unsafe(no_mangle)]
+unsafe extern "C" fn open(path: Text, flags: c_int, mut more: ...) -> c_int {
+    let creates = flags & libc::O_CREAT != 0 || flags & libc::O_TMPFILE == libc::O_TMPFILE;
+    // SAFETY: a caller passes a mode if it creates a file.
+    let mode = if creates { unsafe { more.next_arg() } } else { 0 };
+    // SAFETY: both functions have the same contract.
+    unsafe { open64(path, flags, mode) }
+}
+
 replace! {
-    fn [open, open64](path: Text, flags: c_int, mode: u32) -> c_int {
+    fn [open64](path: Text, flags: c_int, mode: u32) -> c_int {
         open_at(AT_FDCWD, path.get()?, flags)
     }
 

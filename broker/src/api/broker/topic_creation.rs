@@ -27,7 +27,7 @@ pub async fn create_missing(broker: &Broker, names: Vec<String>) {
 
 /// Like [`create_missing`], but with the client's permissions rather than the broker's.
 pub(super) async fn create_missing_for(broker: &Broker, context: &RequestContext, names: Vec<String>) {
-    create(broker, Some(context).filter(|_| broker.authorization.is_enabled()), names).await;
+    create(broker, broker.authorization.is_enabled().then_some(context), names).await;
 }
 
 async fn create(broker: &Broker, client: Option<&RequestContext>, names: Vec<String>) {

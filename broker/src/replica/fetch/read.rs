@@ -302,7 +302,7 @@ impl Fetch {
             };
         };
 
-        let aborted = Some(aborted).filter(|_| self.reader == Reader::Committed);
+        let aborted = (self.reader == Reader::Committed).then_some(aborted);
         let aborted = aborted.map(|aborted| {
             let transaction = |aborted: storage::AbortedTransaction| {
                 AbortedTransaction::default()

@@ -137,7 +137,7 @@ impl Account for LogDirectory {
 
     fn credit(&self, bytes: u64) {
         let less = |used_bytes: u64| Some(used_bytes.saturating_sub(bytes));
-        let _ = self.reserve.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less);
+        let _ = self.reserve.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, less);
         self.reserve.has_freed.store(true, Ordering::Relaxed);
     }
 

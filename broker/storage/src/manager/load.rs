@@ -65,7 +65,7 @@ pub(super) fn load(
     // If not all fit, open whole topics, and first those that coordinators need.
     found.sort_by_cached_key(|log| (!log.partition.topic.is_internal(), log.partition.clone()));
     let take = |room: usize| Some(room.saturating_sub(count));
-    let (Ok(fitting) | Err(fitting)) = room.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+    let (Ok(fitting) | Err(fitting)) = room.try_update(Ordering::Relaxed, Ordering::Relaxed, take);
     let internal = found.partition_point(|log| log.partition.topic.is_internal());
     loaded.unopened = found.split_off(fitting.clamp(internal, count));
     loaded.unopened.iter_mut().for_each(|log| log.is_excess = true);

@@ -131,7 +131,7 @@ impl Scrubber {
             // Pass the finished scrub's result through `attempt`, so that the log directory handles any I/O error.
             // The scrub itself runs outside `attempt`, because the stall detector would mistake its throttling sleeps
             // for a hung disk.
-            let mut result = Some(scrubbed).filter(|_| !place.is_closed());
+            let mut result = if place.is_closed() { None } else { Some(scrubbed) };
             let mut scrubbed =
                 self.directory.attempt(Access::Append, || result.take().unwrap_or(Ok(None))).ok()??;
             place

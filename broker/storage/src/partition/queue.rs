@@ -20,7 +20,7 @@ pub(super) struct Queue(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    waiting: SmallVec<[Task; 1]>,
+    waiting: SmallVec<Task, 1>,
     /// Whether a job to drain the queue has been submitted.
     scheduled: bool,
     /// Whether that job is short and has not started, so that its wake-up may still be deferred.

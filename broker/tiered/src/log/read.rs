@@ -200,8 +200,8 @@ impl RemoteLog {
     fn following(&self, segment: &Segment) -> Option<(Segment, Arc<Manifest>)> {
         let history = self.log.history();
         let next = self.catalog.read().copies(segment.end, &history).into_iter().next()?.segment;
-        Some((next, self.tier.manifests.get(&next.id)?))
-            .filter(|_| next.base == segment.end && next.base < history.local_start)
+        let manifest = self.tier.manifests.get(&next.id)?;
+        (next.base == segment.end && next.base < history.local_start).then_some((next, manifest))
     }
 
     fn download(

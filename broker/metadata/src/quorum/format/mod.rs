@@ -31,7 +31,7 @@ pub const FORMAT_VERSION: u8 = 2;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     // Serializing into a `Vec` fails only for sequences of unknown length, which these types do not have.
-    postcard::to_allocvec(value).unwrap_or_default()
+    postcard::to_vec(value).unwrap_or_default()
 }
 
 /// Decodes a value that fills `bytes` exactly.

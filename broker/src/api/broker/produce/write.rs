@@ -31,7 +31,7 @@ const INVALID_ACKS: ProduceError =
 pub(super) struct Topic<T> {
     pub(super) name: TopicName,
     pub(super) id: Uuid,
-    pub(super) partitions: SmallVec<[(i32, Result<T, ProduceError>); 1]>,
+    pub(super) partitions: SmallVec<(i32, Result<T, ProduceError>), 1>,
 }
 
 /// The reason why a partition's batch was rejected.
@@ -165,7 +165,7 @@ fn look_up(broker: &Broker, version: i16, topic: &TopicProduceData) -> Result<bo
 }
 
 /// Queues the batches in the order of the request.
-pub(super) async fn queue(mut topics: Vec<Topic<Write>>) -> SmallVec<[Topic<Queued>; 1]> {
+pub(super) async fn queue(mut topics: Vec<Topic<Write>>) -> SmallVec<Topic<Queued>, 1> {
     let writes =
         topics.iter().flat_map(|topic| &topic.partitions).filter_map(|(_, write)| write.as_ref().ok());
     let (count, bytes) =
@@ -173,7 +173,7 @@ pub(super) async fn queue(mut topics: Vec<Topic<Write>>) -> SmallVec<[Topic<Queu
     let mut queued = SmallVec::with_capacity(topics.len());
     for topic in &mut topics {
         let mut partitions = SmallVec::with_capacity(topic.partitions.len());
-        for (index, write) in topic.partitions.drain(..) {
+        for (index, write) in std::mem::take(&mut topic.partitions) {
             let outcome = match write {
                 Ok(ref write) => Box::pin(write.queue(bytes, count)).await,
                 Err(error) => Err(error),

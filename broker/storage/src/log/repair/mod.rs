@@ -211,7 +211,7 @@ impl Patch {
     pub(crate) fn anchor(&self) -> Option<(Offset, LeaderEpoch)> {
         let view = self.shared.read();
         let offset = self.next_intact(&view);
-        Some((offset, view.epochs.epoch_at(offset)?)).filter(|_| offset < view.end_offset)
+        (offset < view.end_offset).then_some((offset, view.epochs.epoch_at(offset)?))
     }
 
     fn next_intact(&self, view: &View) -> Offset {

@@ -344,7 +344,7 @@ pub(crate) fn decode(content: &[u8]) -> Vec<AbortedTransaction> {
             last_stable_offset: Offset(entry.get_i64()),
         }
     };
-    content.chunks_exact(ENTRY_BYTES).map(read).collect()
+    content.as_chunks::<ENTRY_BYTES>().0.iter().map(|entry| read(entry)).collect()
 }
 
 /// The aborts that were recorded for a segment.

@@ -342,8 +342,8 @@ impl Log {
 
         let file = segment.log.get_for_append(position)?;
         let mut tail = self.tail;
-        let mut offsets = SmallVec::<[_; 1]>::new();
-        let mut times = SmallVec::<[_; 1]>::new();
+        let mut offsets = SmallVec::<_, 1>::new();
+        let mut times = SmallVec::<_, 1>::new();
         let mut end = position;
         for batch in batches {
             debug_assert!(batch.header.base_offset >= segment.base_offset, "a batch precedes its segment");
@@ -362,9 +362,9 @@ impl Log {
 
         let marks = (segment.offsets.len()?, segment.times.len()?);
         let write = || {
-            let headers: SmallVec<[_; 1]> = batches.iter().map(|batch| batch.header.to_bytes()).collect();
+            let headers: SmallVec<_, 1> = batches.iter().map(|batch| batch.header.to_bytes()).collect();
             let bodies = batches.iter().map(|batch| batch.bytes.get(HEADER_BYTES..).unwrap_or_default());
-            let mut pieces: SmallVec<[_; 2]> =
+            let mut pieces: SmallVec<_, 2> =
                 headers.iter().zip(bodies).flat_map(|(h, b)| [IoSlice::new(h), IoSlice::new(b)]).collect();
             file.append(&mut pieces, position..end)?;
             segment.offsets.append(&offsets)?;
