@@ -61,12 +61,8 @@ impl Plimsoll {
             return Ok(Self { program: program.into() });
         }
         let executable = std::env::current_exe().context("finding the running executable")?;
-        // Skip `deps/`: test executables live there, one level below the `plimsoll` binary.
-        let directory = executable
-            .ancestors()
-            .skip(1)
-            .find(|directory| !directory.ends_with("deps"))
-            .context("the running executable is in no directory")?;
+        let directory =
+            programs_directory(&executable).context("the running executable is in no directory")?;
         let program = directory.join(PROGRAM);
         let manifest = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/Cargo.toml"));
         // Skip the build under nextest, which has already built the workspace and runs tests in parallel.
@@ -93,6 +89,16 @@ impl Plimsoll {
             )
         })?;
         Ok(Self { program })
+    }
+}
+
+/// The directory in which `plimsoll` is expected. Cargo puts tests below it, in `build/PACKAGE/HASH/out` or `deps`.
+fn programs_directory(executable: &Path) -> Option<&Path> {
+    let parent = executable.parent()?;
+    match parent.ancestors().nth(3) {
+        Some(build) if parent.ends_with("out") && build.ends_with("build") => build.parent(),
+        _ if parent.ends_with("deps") => parent.parent(),
+        _ => Some(parent),
     }
 }
 
@@ -149,5 +155,23 @@ impl Target for Plimsoll {
             ("log.dir.ballast.bytes".into(), layout.ballast_bytes.to_string()),
             ("metrics.listener".into(), metrics.to_string()),
         ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_looks_for_the_broker_where_cargo_puts_programs() {
+        let executable = std::env::current_exe().unwrap();
+        assert!(is_cargo_target(programs_directory(&executable).unwrap()), "{}", executable.display());
+    }
+
+    #[test]
+    fn an_installed_runner_looks_beside_itself() {
+        for directory in ["/usr/bin", "/home/build/out", "/"].map(Path::new) {
+            assert_eq!(programs_directory(&directory.join("system-tests")), Some(directory));
+        }
     }
 }
