@@ -2,6 +2,7 @@
 
 mod displaced_files;
 mod dynamic_quorum;
+mod lagging_metadata;
 mod limits;
 mod open_files;
 mod overload;

@@ -41,7 +41,15 @@ pub(super) async fn handle<R: Request>(
     context: &RequestContext,
     request: R,
 ) -> Answer<R::Response> {
-    match forward(&broker.controllers, context, &request, RESPONSE_TIMEOUT).await {
+    answer(broker, context, &request).await
+}
+
+pub(super) async fn answer<R: Request>(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &R,
+) -> Answer<R::Response> {
+    match forward(&broker.controllers, context, request, RESPONSE_TIMEOUT).await {
         Ok(response) => Answer::Now(response),
         Err(error) => Answer::Disconnect(format!("cannot forward a request to the controller: {error}")),
     }

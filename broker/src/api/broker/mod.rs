@@ -53,6 +53,7 @@ mod share_state;
 pub mod strays;
 mod telemetry;
 mod tokens;
+mod topic_changes;
 pub mod topic_creation;
 mod topics;
 mod transaction;
@@ -120,10 +121,10 @@ apis! { Broker, permits, left, meter:
     ListTransactionsRequest 0..=2 => transaction::list,
 
     IncrementalAlterConfigsRequest 0..=1 => incremental_alter_configs,
-    CreateTopicsRequest 2..=7 => forward,
-    DeleteTopicsRequest 1..=6 => forward,
+    CreateTopicsRequest 2..=7 => topic_changes,
+    DeleteTopicsRequest 1..=6 => topic_changes,
     AlterConfigsRequest 0..=2 => alter_configs,
-    CreatePartitionsRequest 0..=3 => forward,
+    CreatePartitionsRequest 0..=3 => topic_changes,
     CreateAclsRequest 1..=3 => forward,
     DeleteAclsRequest 1..=3 => forward,
     AlterUserScramCredentialsRequest 0..=0 => forward,
