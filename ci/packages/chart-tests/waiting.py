@@ -2,13 +2,11 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
-T = TypeVar("T")
 DEADLINE_SECONDS = 120
 
 
-def eventually(what: str, condition: Callable[[], T]) -> T:
+def eventually[T](what: str, condition: Callable[[], T]) -> T:
     """Returns the condition's first true result."""
     deadline = time.monotonic() + DEADLINE_SECONDS
     while not (result := condition()):

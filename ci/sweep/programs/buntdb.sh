@@ -11,6 +11,7 @@ prepare() (
   cd "${program%/*}" || exit
   cp "$HERE/buntdb.go" .
   [ -f go.mod ] || go mod init store
+  go mod edit -go=1.27
   go get "github.com/tidwall/buntdb@${version[$CONFIGURATION]}"
   go build -buildvcs=false -o store
 )
