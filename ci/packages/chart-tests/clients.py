@@ -25,7 +25,8 @@ class Client:
         return result.stdout
 
     def produce(self, topic: str, records: list[str]) -> None:
-        self.output("-P", "-t", topic, "-X", "enable.idempotence=true", text="\n".join(records))
+        # A service can still name a pod that has stopped. Without -E, kcat then exits, where other clients reconnect.
+        self.output("-P", "-E", "-t", topic, "-X", "enable.idempotence=true", text="\n".join(records))
 
     def consume(self, topic: str) -> list[str]:
         return sorted(self.output("-C", "-t", topic, "-e", "-q").splitlines())
