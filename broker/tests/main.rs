@@ -25,6 +25,7 @@ mod elections;
 mod environment;
 mod every_version;
 mod fenced_broker;
+mod frames;
 mod full_directory;
 mod full_disk;
 mod group_apis;

@@ -9,11 +9,12 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{
     ApiKey, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest, TopicName,
 };
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use wire::client::Client;
 
+use crate::frames::read_frame;
 use crate::monitoring::process::{Process, cluster};
 use crate::wait::until;
 
@@ -28,15 +29,10 @@ async fn relay(
     mut is_held: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let mut controller = TcpStream::connect(controller).await?;
-    let read = async |from: &mut TcpStream| {
-        let mut frame = vec![0; from.read_u32().await? as usize];
-        from.read_exact(&mut frame).await?;
-        io::Result::Ok([&(frame.len() as u32).to_be_bytes()[..], &frame].concat())
-    };
     loop {
-        let request = read(&mut broker).await?;
+        let request = read_frame(&mut broker).await?;
         controller.write_all(&request).await?;
-        let response = read(&mut controller).await?;
+        let response = read_frame(&mut controller).await?;
         if request[4..6] == (ApiKey::Fetch as i16).to_be_bytes() {
             tokio::time::sleep(Duration::from_millis(100)).await;
             is_held.wait_for(|is_held| !is_held).await.map_err(io::Error::other)?;

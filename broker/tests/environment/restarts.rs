@@ -11,10 +11,11 @@ use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment
 use kafka_protocol::messages::{ApiKey, CreateTopicsRequest, TopicName};
 use quotafs::fault::{Effect, Operation, Rule};
 use rustix::process::Signal;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{BOTH, create_topic, has_problem};
+use crate::frames::read_frame;
 use crate::monitoring::process::{Process, cluster, started};
 use crate::wait::until;
 
@@ -87,15 +88,10 @@ async fn sigterm_during_a_slow_registration_waits_for_its_epoch_and_leaves_the_b
 /// Forwards a connection. While `is_deposed`, it turns the responses to registrations into `NOT_CONTROLLER`.
 async fn relay(mut broker: TcpStream, controller: String, is_deposed: Arc<AtomicBool>) -> io::Result<()> {
     let mut controller = TcpStream::connect(controller).await?;
-    let read = async |from: &mut TcpStream| {
-        let mut frame = vec![0; from.read_u32().await? as usize];
-        from.read_exact(&mut frame).await?;
-        io::Result::Ok([&(frame.len() as u32).to_be_bytes()[..], &frame].concat())
-    };
     loop {
-        let request = read(&mut broker).await?;
+        let request = read_frame(&mut broker).await?;
         controller.write_all(&request).await?;
-        let mut response = read(&mut controller).await?;
+        let mut response = read_frame(&mut controller).await?;
         // The error code follows the size, the header and the throttle time.
         if request[4..6] == (ApiKey::BrokerRegistration as i16).to_be_bytes() && is_deposed.load(SeqCst) {
             response[13..15].copy_from_slice(&ResponseError::NotController.code().to_be_bytes());

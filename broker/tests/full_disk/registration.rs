@@ -10,13 +10,14 @@ use quotafs::fault::{Effect, ErrorNumber, Only, Operation, Rule};
 use rustix::io::Errno;
 use rustix::process::Signal;
 use storage::MetaProperties;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use wire::client::Client;
 
 use super::MIB;
 use super::requests::*;
+use crate::frames::read_frame;
 use crate::monitoring::process::{Process, cluster, started};
 use crate::wait::until;
 
@@ -110,14 +111,13 @@ async fn relay(
         (broker.split(), controller.split());
     let forward = async {
         loop {
-            let mut request = vec![0; requests.read_u32().await? as usize];
-            requests.read_exact(&mut request).await?;
-            let is_registration = request[..2] == (ApiKey::BrokerRegistration as i16).to_be_bytes();
+            let request = read_frame(&mut requests).await?;
+            let is_registration = request[4..6] == (ApiKey::BrokerRegistration as i16).to_be_bytes();
             if is_registration && dropped.borrow().is_some() {
                 dropped.send_modify(|count| *count = count.map(|it| it + 1));
                 continue;
             }
-            to_controller.write_all(&[&(request.len() as u32).to_be_bytes()[..], &request].concat()).await?;
+            to_controller.write_all(&request).await?;
         }
     };
     tokio::select! {
