@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use bytes::{Buf as _, Bytes};
 
 use super::snappy::{self, SnappyReader};
-use super::zstd_encoder;
+use super::{lz4, zstd_encoder};
 
 /// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -148,7 +148,7 @@ impl Compression {
                 SnappyReader::new(&content, max_bytes).map_err(CompressionError::Damaged)?,
                 max_bytes,
             ),
-            Self::Lz4 => read_capped(lz4_flex::frame::FrameDecoder::new(content.reader()), max_bytes),
+            Self::Lz4 => read_capped(lz4::Frame::new(content.reader()), max_bytes),
             Self::Zstd => {
                 let decoder = zstd::stream::read::Decoder::new(content.reader());
                 read_capped(decoder.map_err(CompressionError::Damaged)?, max_bytes)

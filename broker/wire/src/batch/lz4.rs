@@ -1,8 +1,8 @@
-//! Decodes LZ4 frames, accepting only frames that every Kafka consumer can also read.
+//! Decodes LZ4 frames, accepting only frames that Kafka's Java consumer can also read.
 
 use std::io::{self, Cursor, Read};
 
-use lz4_flex::frame::FrameDecoder;
+use lz4_flex::frame::{Error, FrameDecoder};
 use twox_hash::XxHash32;
 
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
@@ -29,7 +29,39 @@ pub(super) fn decoder(content: &[u8]) -> io::Result<impl Read> {
         return Err(io::Error::other("the LZ4 frame's header has a wrong checksum"));
     }
     let header = header(descriptor, blocks.len().saturating_mul(RATIO_MAX));
-    Ok(FrameDecoder::new(Cursor::new(header).chain(blocks).chain(MissingEndMark)))
+    Ok(Frame::new(Cursor::new(header).chain(blocks).chain(MissingEndMark)))
+}
+
+/// A frame's content. As in Kafka, an empty uncompressed block ends it: the format allows that block, but `lz4_flex`
+/// refuses it.
+pub(super) struct Frame<R: Read> {
+    decoder: FrameDecoder<R>,
+    has_ended: bool,
+}
+
+impl<R: Read> Frame<R> {
+    pub(super) fn new(frame: R) -> Self {
+        Self { decoder: FrameDecoder::new(frame), has_ended: false }
+    }
+}
+
+impl<R: Read> Read for Frame<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.has_ended {
+            return Ok(0);
+        }
+        match self.decoder.read(buffer) {
+            Err(error) if is_empty_block(&error) => {
+                self.has_ended = true;
+                Ok(0)
+            }
+            result => result,
+        }
+    }
+}
+
+fn is_empty_block(error: &io::Error) -> bool {
+    matches!(error.get_ref().and_then(|cause| cause.downcast_ref()), Some(Error::InvalidBlockInfo))
 }
 
 /// Rebuilds the frame header with the smallest block size that holds `needed_bytes`. This saves time: lz4_flex
@@ -66,6 +98,7 @@ mod tests {
     use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
     use super::*;
+    use crate::batch::Compression;
 
     fn round_trip(info: FrameInfo, content: &[u8]) -> io::Result<Vec<u8>> {
         let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
@@ -86,6 +119,17 @@ mod tests {
             }
         }
         assert_eq!(header(&[0x60, 0x70], 100)[5], 0x40);
+    }
+
+    #[test]
+    fn an_empty_uncompressed_block_ends_the_content() {
+        let frame = Compression::Lz4.compress(b"records").unwrap();
+        let (blocks, end_mark) = frame.split_at(frame.len() - 4);
+        let frame = [blocks, &0x8000_0000_u32.to_le_bytes(), end_mark].concat();
+        let mut streamed = Vec::new();
+        decoder(&frame).unwrap().read_to_end(&mut streamed).unwrap();
+        assert_eq!(streamed, b"records");
+        assert_eq!(Compression::Lz4.decompress(frame.into(), 100).unwrap(), b"records"[..]);
     }
 
     #[test]
