@@ -52,6 +52,8 @@ impl Filter<'_> {
             Ok(None) => (self.must_stay(header).then(|| BatchBuilder::like(header).build()), None),
             Err(error) => {
                 tracing::warn!(offset = %header.base_offset, %error, "a batch is not compacted");
+                // The batch may have any key, which would come back if its tombstone were removed.
+                self.keeps_tombstones = true;
                 (Some(batch.bytes.clone()), None)
             }
         }

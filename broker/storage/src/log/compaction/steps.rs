@@ -83,6 +83,8 @@ struct Estimate {
     is_changed: bool,
     /// The transaction state at the end of the segment.
     transactions: Transactions,
+    /// Whether the later segments must keep their tombstones.
+    keeps_tombstones: bool,
 }
 
 impl Log {
@@ -141,8 +143,10 @@ impl Steps {
         let (first, next_offset) = self.segment_at(base_offset)?;
         let excess_bytes = first.shared_bytes()?.saturating_sub(room.growth_bytes_max);
         if first.size_bytes() > room.bytes_max || excess_bytes > 0 {
-            let Estimate { size_bytes, is_changed, transactions } = self.estimate(&first, u64::MAX, stop)?;
+            let Estimate { size_bytes, is_changed, transactions, keeps_tombstones } =
+                self.estimate(&first, u64::MAX, stop)?;
             if !is_changed {
+                self.plan.keeps_tombstones = keeps_tombstones;
                 self.transactions = transactions;
                 self.next_offset = next_offset;
                 return Ok(self.written(Vec::new()));
@@ -215,7 +219,10 @@ impl Steps {
                 batch.map_or(Ok(()), |batch| output.add(&batch, aborted))?;
                 Ok(ControlFlow::Continue(()))
             })?;
-            (self.transactions, self.next_offset) = (filter.transactions, next_offset);
+            let Filter { transactions, keeps_tombstones, .. } = filter;
+            self.plan.keeps_tombstones = keeps_tombstones;
+            self.transactions = transactions;
+            self.next_offset = next_offset;
             replaced.push(segment);
         }
         Ok(Group { base_offset, replaced, has_aborted: output.finish()? })
@@ -237,7 +244,8 @@ impl Steps {
             is_changed |= kept.as_ref() != Some(&batch.bytes);
             Ok(if size_bytes > bytes_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
-        Ok(Estimate { size_bytes, is_changed, transactions: filter.transactions })
+        let Filter { transactions, keeps_tombstones, .. } = filter;
+        Ok(Estimate { size_bytes, is_changed, transactions, keeps_tombstones })
     }
 
     fn filter(&self) -> Filter<'_> {

@@ -6,10 +6,11 @@ use proptest::prelude::*;
 use quotafs::QuotaDir;
 use quotafs::durability::Survives;
 use rustix::io::Errno;
-use wire::batch::Record;
+use wire::batch::{Batch, Compression, Record};
 
 use super::compaction::{Write, apply, committed, config, table, write};
 use super::*;
+use crate::log::compaction::Steps;
 use crate::log::io::fault::{self, Fault};
 
 const STEP_BYTES: u64 = 1200;
@@ -219,6 +220,18 @@ fn a_split_that_costs_more_than_it_gains_is_refused() {
     assert!(!is_accepted(1 << 20, SplitBudget { pieces_max: 1, ..budget }));
 }
 
+/// Compacts in steps, and skips the segments that are too large for one.
+fn compact_without_splits(log: &mut Log, plan: Compaction, memory_bytes: usize, now_ms: i64) -> Steps {
+    let mut steps = plan.into_steps(memory_bytes, &RUN).unwrap();
+    loop {
+        match steps.next(room(STEP_BYTES), &RUN).unwrap() {
+            Step::Written(compacted) => assert!(log.install(compacted, now_ms).unwrap()),
+            Step::TooLarge(segment) | Step::Shared(segment) => steps.skip(segment),
+            Step::Done => return steps,
+        }
+    }
+}
+
 #[test]
 fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
     let dir = in_memory();
@@ -231,14 +244,8 @@ fn a_skipped_segment_keeps_the_tombstones_that_apply_to_it() {
     // Compact twice. The second round runs after the delete horizon set by the first, so it is allowed to remove
     // tombstones.
     for now_ms in [NOW_MS, NOW_MS + 10_000] {
-        let mut steps = log.plan_compaction(now_ms).unwrap().unwrap().into_steps(1 << 20, &RUN).unwrap();
-        loop {
-            match steps.next(room(STEP_BYTES), &RUN).unwrap() {
-                Step::Written(compacted) => assert!(log.install(compacted, now_ms).unwrap()),
-                Step::TooLarge(segment) | Step::Shared(segment) => steps.skip(segment),
-                Step::Done => break,
-            }
-        }
+        let plan = log.plan_compaction(now_ms).unwrap().unwrap();
+        compact_without_splits(&mut log, plan, 1 << 20, now_ms);
         assert_eq!((table(&log), log.reader().offsets().first_dirty), (before.clone(), Offset(0)));
     }
 }
@@ -354,14 +361,7 @@ proptest! {
         for now_ms in [NOW_MS, now_ms] {
             let mut next = log.plan_compaction(now_ms).unwrap();
             while let Some(plan) = next {
-                let mut steps = plan.into_steps(memory_bytes, &RUN).unwrap();
-                loop {
-                    match steps.next(room(STEP_BYTES), &RUN).unwrap() {
-                        Step::Written(compacted) => prop_assert!(log.install(compacted, now_ms).unwrap()),
-                        Step::TooLarge(segment) | Step::Shared(segment) => steps.skip(segment),
-                        Step::Done => break,
-                    }
-                }
+                let steps = compact_without_splits(&mut log, plan, memory_bytes, now_ms);
                 prop_assert_eq!(&table(&log), &before);
                 next = steps.finish().and_then(|unread| log.plan_unread(&unread, now_ms).unwrap());
             }
@@ -389,6 +389,56 @@ proptest! {
         compact(&mut log, plan).unwrap();
         prop_assert_eq!(&table(&log), &before);
         prop_assert_eq!(&table(&recover(log)), &before);
+    }
+}
+
+/// Appends a batch with a valid checksum whose records cannot be decoded, as Apache Kafka may have stored it.
+fn append_undecodable(log: &mut Log, value_bytes: usize) {
+    let mut builder = BatchBuilder::new(log.reader().end_offset()).leader_epoch(EPOCH);
+    builder.append(NOW_MS, Some(b"key"), Some(&vec![0; value_bytes]));
+    let mut batch = Batch::split_from(&mut builder.build()).unwrap();
+    batch.header.attributes = batch.header.attributes.with_compression(Compression::Gzip);
+    // A new timestamp also gives a new checksum.
+    batch.set_create_time(NOW_MS + 1);
+    log.append_follower(batch.to_stamped_bytes(), EPOCH, NOW_MS).unwrap();
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(60))]
+    #[test]
+    fn a_tombstone_stays_behind_a_batch_that_may_have_its_key(
+        earlier in proptest::collection::vec(write(), 0..2),
+        value_bytes in prop_oneof![1_usize..100, 1000_usize..1500],
+        later in proptest::collection::vec(write(), 0..4),
+        delete_retention_ms in prop_oneof![Just(0), Just(LogConfig::default().delete_retention_ms)],
+        is_in_steps in any::<bool>(),
+    ) {
+        let dir = in_memory();
+        let mut log = create(&dir, LogConfig { segment_bytes: 2000, delete_retention_ms, ..config() });
+        let mut sequence = 0;
+        earlier.iter().for_each(|write| apply(&mut log, write, &mut sequence));
+        append_undecodable(&mut log, value_bytes);
+        for write in &later {
+            super::compaction::settle(&mut log);
+            apply(&mut log, write, &mut sequence);
+        }
+        let tombstone = log.reader().end_offset();
+        apply(&mut log, &Write::Delete { key: 100 }, &mut sequence);
+
+        // The second round comes after the delete horizon that the first has set.
+        for now_ms in [NOW_MS, NOW_MS + delete_retention_ms + 1] {
+            append(&mut log, &["dirty"]);
+            super::compaction::settle(&mut log);
+            if is_in_steps {
+                let plan = log.plan_compaction(now_ms).unwrap().unwrap();
+                compact_without_splits(&mut log, plan, 1 << 20, now_ms);
+            } else {
+                prop_assert!(super::compaction::compact(&mut log, now_ms).unwrap());
+            }
+        }
+        let mut bytes = log.reader().read(tombstone, 1 << 20, log.reader().end_offset()).unwrap().read().unwrap();
+        let header = Batch::split_from(&mut bytes).unwrap().header;
+        prop_assert_eq!((header.base_offset, header.record_count), (tombstone, 1));
     }
 }
 
