@@ -6,9 +6,7 @@ use std::process::Command;
 use std::sync::mpsc::channel;
 
 use crate::control::Server;
-use crate::fault::Faults;
 use crate::mount::Mount;
-use crate::volume::Volume;
 
 /// The environment variable that passes the mounted directory's path to a child command.
 pub(crate) const DIRECTORY_VARIABLE: &str = "QUOTAFS_DIR";
@@ -25,14 +23,8 @@ pub(crate) struct CommandDisk {
 }
 
 impl CommandDisk {
-    /// Mounts the volume, and serves control requests on `socket`. Clients cannot use it to unmount the filesystem.
-    pub(crate) fn mount(
-        volume: Volume,
-        faults: Faults,
-        mountpoint: &Path,
-        socket: PathBuf,
-    ) -> io::Result<Self> {
-        let mount = Mount::temporary(volume, faults, mountpoint)?;
+    /// Serves control requests on `socket`. Clients cannot use it to unmount the filesystem.
+    pub(crate) fn new(mount: Mount, socket: PathBuf) -> io::Result<Self> {
         let control = Server::start(&socket, &mount, channel().0).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot listen at {}: {error}", socket.display()))
         })?;

@@ -19,6 +19,7 @@ use super::{Failure, fault, mount, namespace, warn};
 use crate::command_disk::CommandDisk;
 use crate::control::socket_of;
 use crate::fault::Faults;
+use crate::mount::Mount;
 use crate::script_path;
 use crate::sync_calls::SyncCalls;
 
@@ -89,8 +90,9 @@ impl Run {
         let volume = if over.is_some() { volume } else { volume.disposable() };
         disk.faults.stay_off();
         let socket = std::path::absolute(control.unwrap_or_else(|| socket_of(&mountpoint)))?;
-        let mounted =
-            CommandDisk::mount(volume, disk.faults.clone(), &mountpoint, socket).context("cannot mount")?;
+        let mounted = Mount::temporary(volume, disk.faults.clone(), &mountpoint)
+            .and_then(|mount| CommandDisk::new(mount, socket))
+            .context("cannot mount")?;
 
         let words = if over.is_some() { self.command } else { script_path::in_arguments(self.command) };
         let mut command = Command::new(words.first().cloned().unwrap_or_default());

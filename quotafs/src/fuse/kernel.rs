@@ -184,6 +184,20 @@ impl Kernel {
         }
     }
 
+    /// Clears a file's setuid and setgid bits in a request whose reply has no attributes.
+    pub(super) fn drop_privileges(&self, inode: InodeId) -> rustix::io::Result<()> {
+        if !self.volume.has_privileges(inode)? {
+            return Ok(());
+        }
+        self.volume.drop_privileges(inode)?;
+        if let Some(notifier) = self.notifier.get() {
+            // A negative offset invalidates only the attributes, so it waits for no request. Ignore errors: the mount
+            // is then gone.
+            let _ = notifier.inval_inode(INodeNo(inode.0), -1, 0);
+        }
+        Ok(())
+    }
+
     /// Invalidates the cached pages that overlap `bytes`.
     pub(super) fn invalidate_range(&self, inode: InodeId, bytes: Range<u64>) {
         if let Some(notifier) = self.notifier.get().filter(|_| !bytes.is_empty()) {

@@ -26,6 +26,7 @@ use std::sync::mpsc::Sender;
 
 use fuser::{InitFlags, KernelConfig, Request};
 use rustix::io::Errno;
+use rustix::thread::{CapabilitySet, Pid, capabilities};
 
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
 use crate::quota::blocks_of;
@@ -61,6 +62,16 @@ const CAPABILITIES: [InitFlags; 9] = [
     InitFlags::FUSE_READDIRPLUS_AUTO,
 ];
 
+/// How the kernel sends calls with `O_DIRECT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DirectIo {
+    /// A program that submits a call can go on while it hangs. The kernel turns a short write into `EIO`, so a write
+    /// that does not fit must fail as a whole.
+    Asynchronous,
+    /// Submission waits for the call, and the program gets a short write's count.
+    Synchronous,
+}
+
 /// Serves a volume to the kernel.
 #[derive(Debug)]
 pub(crate) struct Server {
@@ -69,6 +80,7 @@ pub(crate) struct Server {
     kernel: Kernel,
     turns: Arc<Turns>,
     workers: Workers,
+    direct_io: DirectIo,
     /// Notified at unmount.
     ended: Sender<()>,
     /// Whether the kernel supports shared `mmap` of files that bypass the page cache (since Linux 6.6).
@@ -184,6 +196,7 @@ impl Server {
         faults: Faults,
         kernel: Kernel,
         (threads, turns): (usize, Arc<Turns>),
+        direct_io: DirectIo,
         ended: Sender<()>,
     ) -> Self {
         Self {
@@ -192,6 +205,7 @@ impl Server {
             kernel,
             turns,
             workers: Workers::new(threads),
+            direct_io,
             ended,
             maps_uncached_files: false,
         }
@@ -207,6 +221,9 @@ impl Server {
             if let Err(missing) = config.add_capabilities(capability) {
                 tracing::debug!(?missing, "the kernel lacks FUSE capabilities that quotafs uses");
             }
+        }
+        if self.direct_io == DirectIo::Synchronous {
+            config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         }
         // Ignore errors: if a setting is rejected, its default applies.
         let _ = config.set_max_write(WRITE_BYTES_MAX);
@@ -263,6 +280,15 @@ impl Server {
             reply,
             operation,
         );
+    }
+
+    /// The last step of a request that changes a file's data: if `is_needed`, it clears the setuid and setgid bits.
+    fn privilege_drop(&self, id: InodeId, is_needed: bool) -> impl Fn() -> Result<()> + use<> {
+        let kernel = is_needed.then(|| self.kernel.clone());
+        move || match &kernel {
+            Some(kernel) => kernel.drop_privileges(id),
+            None => Ok(()),
+        }
     }
 
     /// Whether the operation may block for long enough to stall other requests.
@@ -410,4 +436,12 @@ fn ranged(operation: Operation, request: &Request, offset: u64, length: u64) -> 
 /// that it writes has already been accepted from the application.
 fn is_privileged(request: &Request) -> bool {
     request.uid().is_none_or(|uid| uid == 0)
+}
+
+/// Whether the caller can change a file's data and keep its setuid and setgid bits. The kernel says so only for writes
+/// and truncations.
+fn keeps_set_id_bits(request: &Request) -> bool {
+    // A caller outside this process's PID namespace has no id.
+    let Some(thread) = Pid::from_raw(request.pid().cast_signed()) else { return is_privileged(request) };
+    capabilities(Some(thread)).is_ok_and(|sets| sets.effective.contains(CapabilitySet::FSETID))
 }

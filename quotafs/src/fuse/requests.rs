@@ -17,10 +17,14 @@ use super::damage::{self, override_attributes, refuse_if_full};
 use super::reply::{SendReply, attributes};
 use super::sync_scope::{self, Scope};
 use super::unwritten::WriteReply;
-use super::{Server, Subjects, Transfer, call, is_privileged, listing, ranged, run};
+use super::{
+    DirectIo, Server, Subjects, Transfer, call, is_privileged, keeps_set_id_bits, listing, ranged, run,
+};
 use crate::fault::{Caching, Call, Operation, Plan};
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{COPY_BYTES, Change, HandleId, InodeId, New, Owner, Time, Volume};
+
+const ACCESS_ACL: &str = "system.posix_acl_access";
 
 fn inode(number: INodeNo) -> InodeId {
     InodeId(number.0)
@@ -260,11 +264,10 @@ impl Filesystem for Server {
         let id = inode(number);
         let access = flags.acc_mode();
         let call = Call { changes: access != OpenAccMode::O_RDONLY, ..call(Operation::Open, request) };
+        let drop_privileges = self.privilege_drop(id, kills_privileges);
         self.serve(call, (id, None), reply, move |volume| {
             let open = volume.open_file(id, flags.0)?;
-            if kills_privileges {
-                volume.drop_privileges(id)?;
-            }
+            drop_privileges()?;
             Ok((open, access))
         });
     }
@@ -359,7 +362,8 @@ impl Filesystem for Server {
         let id = inode(number);
         let open = handle(fh);
         let privileged = is_privileged(request);
-        let kills_privileges = write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID);
+        let drop_privileges =
+            self.privilege_drop(id, write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID));
         let _turn = self.turns.take();
 
         // The kernel copies a buffered write into the page cache before sending it here. If the write then fails or
@@ -370,9 +374,12 @@ impl Filesystem for Server {
         let kernel = is_cached.then(|| self.kernel.clone());
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
 
+        let is_whole = flags.0 & libc::O_DIRECT != 0 && self.direct_io == DirectIo::Asynchronous;
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
             let written = if is_paging {
                 volume.write_back(open, offset, data, privileged)?
+            } else if is_whole {
+                volume.write_whole(open, offset, data, privileged)?
             } else {
                 volume.write(open, offset, data, privileged)?
             };
@@ -380,9 +387,7 @@ impl Filesystem for Server {
                 volume.note_cached_write(id, offset, written as u64);
             }
             volume.sync_write(open, offset..offset + written as u64, flags.0)?;
-            if kills_privileges {
-                volume.drop_privileges(id)?;
-            }
+            drop_privileges()?;
             Ok(written)
         };
 
@@ -481,12 +486,15 @@ impl Filesystem for Server {
         mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
+        let id = inode(number);
         let open = handle(fh);
         let privileged = is_privileged(request);
+        let drop_privileges = self.privilege_drop(id, !keeps_set_id_bits(request));
         let call = ranged(Operation::Fallocate, request, offset, length);
-        self.serve_with_plan(call, (inode(number), None), reply, move |volume, _, plan| {
+        self.serve_with_plan(call, (id, None), reply, move |volume, _, plan| {
             refuse_if_full(plan, volume, (open, offset, length))?;
-            volume.allocate(open, offset, length, mode.bits(), privileged)
+            volume.allocate(open, offset, length, mode.bits(), privileged)?;
+            drop_privileges()
         });
     }
 
@@ -525,6 +533,7 @@ impl Filesystem for Server {
         let from = (handle(fh_in), offset_in);
         let to = (handle(fh_out), offset_out);
         let privileged = is_privileged(request);
+        let drop_privileges = self.privilege_drop(inode(ino_out), !keeps_set_id_bits(request));
         let length = length.min(COPY_BYTES as u64);
         let call = ranged(Operation::CopyFileRange, request, offset_out, length);
         let subjects = Subjects((inode(ino_out), None), Some((inode(ino_in), None)));
@@ -537,7 +546,9 @@ impl Filesystem for Server {
             }
             refuse_if_full(plan, volume, (to.0, to.1, length))?;
             let length = plan.and_then(Plan::short_bytes).map_or(length, |most| length.min(most));
-            volume.copy(from, to, length, privileged)
+            let copied = volume.copy(from, to, length, privileged)?;
+            drop_privileges()?;
+            Ok(copied)
         });
     }
 
@@ -646,7 +657,8 @@ impl Filesystem for Server {
         let value = value.to_vec();
         self.serve(call(Operation::Setxattr, request), (id, None), reply, move |volume| {
             volume.set_extended(id, &name, &value, flags.bits())?;
-            if kills_setgid { volume.clear_setgid(id) } else { Ok(()) }
+            // The kernel also sets the flag for a default ACL, which does not change the mode.
+            if kills_setgid && name == ACCESS_ACL { volume.clear_setgid(id) } else { Ok(()) }
         });
     }
 

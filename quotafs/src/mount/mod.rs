@@ -15,7 +15,7 @@ use fuser::{BackgroundSession, MountOption, Session, SessionACL};
 
 use crate::durability::{Loss, Survives};
 use crate::fault::Faults;
-use crate::fuse::{Kernel, Server, Turns};
+use crate::fuse::{DirectIo, Kernel, Server, Turns};
 use crate::trace::Trace;
 use crate::volume::{CrashError, Volume};
 use connection::{Connection, detach};
@@ -60,13 +60,18 @@ impl Mount {
     /// If this process dies, the mount stays in place and fails every call with `ENOTCONN`, so that no write lands in
     /// the directory below it. `quotafs unmount` removes such a mount, and root can replace it with a new mount.
     pub fn new(volume: Volume, faults: Faults, path: &Path, ended: Sender<()>) -> io::Result<Self> {
-        Self::start(volume, faults, path, ended, AfterDeath::KeepMounted)
+        Self::start(volume, faults, path, ended, AfterDeath::KeepMounted, DirectIo::Asynchronous)
     }
 
     /// Mounts a volume on an empty directory that exists only for this mount. If this process dies, the volume is
     /// unmounted and the directory is removed.
     pub fn temporary(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
-        Self::start(volume, faults, path, channel().0, AfterDeath::Remove)
+        Self::start(volume, faults, path, channel().0, AfterDeath::Remove, DirectIo::Asynchronous)
+    }
+
+    /// A [temporary](Self::temporary) mount for a sweep, which injects short writes and no hangs.
+    pub(crate) fn for_sweep(volume: Volume, faults: Faults, path: &Path) -> io::Result<Self> {
+        Self::start(volume, faults, path, channel().0, AfterDeath::Remove, DirectIo::Synchronous)
     }
 
     fn start(
@@ -75,6 +80,7 @@ impl Mount {
         path: &Path,
         ended: Sender<()>,
         after_death: AfterDeath,
+        direct_io: DirectIo,
     ) -> io::Result<Self> {
         let replaced = find_dead(path).map(|dead| Connection::of(&dead)).transpose()?;
         let mountpoint = match &replaced {
@@ -89,7 +95,7 @@ impl Mount {
         let kernel = Kernel::new(volume.clone());
         let threads = threads();
         let turns = Arc::new(Turns::new(threads));
-        let server = Server::new(faults.clone(), kernel.clone(), (threads, turns.clone()), ended);
+        let server = Server::new(faults.clone(), kernel.clone(), (threads, turns.clone()), direct_io, ended);
 
         let config = config(&volume, threads);
         let session = if replaced.is_some() {

@@ -23,6 +23,7 @@ use crate::command_disk::CommandDisk;
 use crate::control::socket_of;
 use crate::durability::{CrashState, Loss, MixedFile, Snapshot, Survives, Survivors};
 use crate::fault::{Faults, Operation};
+use crate::mount::Mount;
 use crate::volume::{Numbers, Volume};
 
 /// The number of runs after which the disk is remounted. The volume assigns new node IDs at each simulated crash
@@ -150,8 +151,8 @@ impl<'a> Job<'a> {
         let volume = volume.map_err(io::Error::other)?.with_model(self.sweep.model).disposable();
         let mountpoint = self.home.join("mount");
         let faults = Faults::new(self.sweep.seed, true);
-        let disk = CommandDisk::mount(volume, faults, &mountpoint, socket_of(&mountpoint));
-        self.disk = Some(disk.map_err(Error::Mount)?);
+        let mount = Mount::for_sweep(volume, faults, &mountpoint).map_err(Error::Mount)?;
+        self.disk = Some(CommandDisk::new(mount, socket_of(&mountpoint)).map_err(Error::Mount)?);
         Ok(())
     }
 

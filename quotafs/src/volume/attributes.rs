@@ -124,6 +124,12 @@ impl Volume {
         drop_privileges(&*inode.descriptor(&self.backing)?)
     }
 
+    /// Whether the inode has the setuid or the setgid bit.
+    pub(crate) fn has_privileges(&self, id: InodeId) -> Result<bool> {
+        let stat = fstat(&*self.inode(id)?.descriptor(&self.backing)?)?;
+        Ok(Mode::from_raw_mode(stat.st_mode).intersects(Mode::SUID | Mode::SGID))
+    }
+
     /// Clears the setgid bit, as setting an ACL must if the caller is not in the file's group.
     pub(crate) fn clear_setgid(&self, id: InodeId) -> Result<()> {
         let inode = self.inode(id)?;

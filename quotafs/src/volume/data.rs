@@ -19,7 +19,7 @@ use super::account::Charge;
 use super::handles::{Handle, Synchronous};
 use super::inode::by_descriptor;
 use super::{HandleId, InodeId, Result, Volume};
-use crate::quota::{BLOCK_BYTES, Extents, Grant, QuotaId, Tree, blocks_of, blocks_within};
+use crate::quota::{AtTheEdge, BLOCK_BYTES, Extents, Grant, QuotaId, Tree, blocks_of, blocks_within};
 
 /// The most that one `copy_file_range` copies.
 pub(crate) const COPY_BYTES: usize = 1 << 20;
@@ -121,13 +121,26 @@ impl Volume {
     /// Writes at `offset` and returns the byte count, which is short if the quota or the disk fills up.
     pub fn write(&self, handle: HandleId, offset: u64, data: &[u8], privileged: bool) -> Result<usize> {
         let handle = self.handles.get(handle)?;
-        self.charge_and_write(&handle, handle.synchronous, offset, data, privileged)
+        self.charge_and_write(&handle, (handle.synchronous, AtTheEdge::Short), offset, data, privileged)
     }
 
+    /// Like [`write`](Self::write), but writes nothing unless everything fits.
+    pub(crate) fn write_whole(
+        &self,
+        handle: HandleId,
+        offset: u64,
+        data: &[u8],
+        privileged: bool,
+    ) -> Result<usize> {
+        let handle = self.handles.get(handle)?;
+        self.charge_and_write(&handle, (handle.synchronous, AtTheEdge::Whole), offset, data, privileged)
+    }
+
+    /// The write is short only if both `edge` and the quota allow that.
     fn charge_and_write(
         &self,
         handle: &Handle,
-        synchronous: Synchronous,
+        (synchronous, edge): (Synchronous, AtTheEdge),
         offset: u64,
         data: &[u8],
         privileged: bool,
@@ -145,6 +158,10 @@ impl Volume {
         let (charged, data) = match self.charge_blocks(charge.quota, missing, privileged) {
             Grant::All => (missing, data),
             Grant::Refused(refusal) => return Err(refusal),
+            Grant::Part(charged, refusal) if edge == AtTheEdge::Whole => {
+                self.tree.release_blocks(charge.quota, charged);
+                return Err(refusal);
+            }
             Grant::Part(charged, refusal) => {
                 let fits = end_of_granted(&charge.extents, blocks, charged) * BLOCK_BYTES;
                 let length = usize::try_from(fits.saturating_sub(offset)).unwrap_or(usize::MAX);
@@ -173,7 +190,13 @@ impl Volume {
             let mut written = 0;
             while let Some(rest) = data.get(written..).filter(|rest| !rest.is_empty()) {
                 let position = offset + written as u64;
-                match self.charge_and_write(&handle, Synchronous::Nothing, position, rest, privileged)? {
+                match self.charge_and_write(
+                    &handle,
+                    (Synchronous::Nothing, AtTheEdge::Short),
+                    position,
+                    rest,
+                    privileged,
+                )? {
                     0 => return Err(Errno::IO),
                     bytes => written += bytes,
                 }
