@@ -166,6 +166,7 @@ impl World {
         }
         if has_lost {
             self.note_loss(node, true);
+            self.health.borrow_mut().torn.insert(node);
         }
         let hosts = self.plan.cluster.nodes().into_iter().chain([ADMIN, CLIENTS, OBSERVER]);
         Off { _cuts: Cuts::new(hosts.map(|other| (other, node)).collect()), _hold: hold }

@@ -35,6 +35,8 @@ pub(crate) struct Health {
     pub(super) may_have_restored_damage: bool,
     /// The nodes with a changed byte, which only the scrubber may find.
     pub(super) corrupted: BTreeSet<NodeId>,
+    /// The nodes on which a power loss may have torn a batch.
+    pub(super) torn: BTreeSet<NodeId>,
     pub(super) needs_scrub: bool,
     /// Whether a transaction's marker or its coordinator's state may have been lost.
     pub(super) may_hang: bool,

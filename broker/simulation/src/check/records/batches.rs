@@ -1,9 +1,10 @@
 //! Turns sent records into batches, and fetched batches back into them.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use bytes::Bytes;
-use wire::batch::{BatchBuilder, Batches, Header, Marker, Record};
+use wire::batch::{Batch, BatchBuilder, Batches, Header, Marker, Record};
 use wire::ids::Offset;
 
 use super::{RecordId, Sent};
@@ -87,6 +88,24 @@ pub(crate) fn decode(
         end = end.max(header.next_offset().0);
     }
     Ok((entries, end))
+}
+
+/// A segment from its first intact batch that reaches into `offsets`. The bytes before it may be damaged.
+pub(crate) fn without_batches_below(mut segment: Bytes, offsets: &Range<i64>) -> Bytes {
+    while !segment.is_empty() {
+        let mut rest = segment.clone();
+        match Batch::split_from(&mut rest) {
+            // The checksum does not cover the base offset.
+            Ok(batch) if batch.verify_crc().is_ok() && batch.header.base_offset.0 <= offsets.end => {
+                if batch.header.next_offset().0 > offsets.start {
+                    break;
+                }
+                segment = rest;
+            }
+            _ => segment = segment.slice(1..),
+        }
+    }
+    segment
 }
 
 fn identify(found: &Record, sent: &[Sent]) -> Option<RecordId> {

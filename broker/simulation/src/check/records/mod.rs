@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use super::{Kind, Validity, report};
 use crate::os::clock;
 use crate::plan::Topic;
-pub(crate) use batches::{Entry, decode, encode};
+pub(crate) use batches::{Entry, decode, encode, without_batches_below};
 
 /// A topic of the plan, and one of its partitions.
 pub(crate) type Partition = (usize, usize);

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use bytes::Bytes;
+
 use crate::check::records::{self, Partition, Read};
 use crate::check::{Kind, report};
 use crate::os::{self, clock};
@@ -51,15 +53,20 @@ impl World {
         let start = served.start.max(segments.first()?.0);
         let (mut entries, mut end) = (Vec::new(), start);
         let mut records = self.records.borrow_mut();
+        let may_be_damaged = {
+            let health = self.health.borrow();
+            health.corrupted.contains(&node) || health.torn.contains(&node)
+        };
         for (base, bytes) in segments {
-            match records::decode(bytes.into(), end.max(base), None, &records.sent) {
+            let mut bytes = Bytes::from(bytes);
+            // Damage below the log's start is never repaired. Every record from the start on is still checked.
+            if may_be_damaged && base < served.start {
+                bytes = records::without_batches_below(bytes, served);
+            }
+            match records::decode(bytes, end.max(base), None, &records.sent) {
                 Ok((found, found_end)) => {
                     entries.extend(found);
                     end = found_end;
-                }
-                // A changed byte below the log's start is never repaired.
-                Err(_) if base < served.start && self.health.borrow().corrupted.contains(&node) => {
-                    return Some(());
                 }
                 Err(error) => report(Kind::RecordChanged, format!("{source} have for {partition:?} {error}")),
             }
