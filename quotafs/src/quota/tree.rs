@@ -171,6 +171,20 @@ impl Tree {
         }
     }
 
+    /// Charges these blocks and inodes if all are free. A failure does not count as a refusal.
+    pub(crate) fn charge_if_free(&self, id: QuotaId, blocks: u64, inodes: u64, privileged: bool) -> bool {
+        let mut quotas = self.quotas.lock();
+        let fits = |quota: &Quota| quota.free_blocks(privileged) >= blocks && quota.free_inodes() >= inodes;
+        if !quotas.by_id.contains_key(&id) || !quotas.chain(id).all(|(_, quota)| fits(quota)) {
+            return false;
+        }
+        quotas.for_chain(id, |quota| {
+            quota.blocks += blocks;
+            quota.inodes += inodes;
+        });
+        true
+    }
+
     /// Resets the usage and removes all directory quotas.
     pub fn clear(&self) {
         let mut quotas = self.quotas.lock();

@@ -183,11 +183,10 @@ impl Accounts {
         self.is_settling.load(Ordering::Acquire)
     }
 
-    /// Waits for the pending FUSE releases of deleted files, which free those files' space. Returns true if space may
-    /// have been freed.
-    pub(super) fn wait_for_releases(&self) -> bool {
+    /// Waits for the pending FUSE releases of deleted files, which free those files' space.
+    pub(super) fn wait_for_releases(&self) {
         if !self.is_settling() {
-            return false;
+            return;
         }
         let mut awaiting_release = self.awaiting_release.lock();
         let deadline = Instant::now() + RELEASE_WAIT;
@@ -197,6 +196,5 @@ impl Accounts {
                 self.is_settling.store(false, Ordering::Release);
             }
         }
-        true
     }
 }

@@ -165,9 +165,9 @@ impl Volume {
     /// Charges an inode to `parent`'s quota, and releases it if `make` fails.
     fn charge_inode<T>(&self, parent: &Arc<Inode>, make: impl FnOnce() -> Result<T>) -> Result<T> {
         let quota = parent.account.quota();
-        self.tree.charge_inode(quota).or_else(|full| {
-            if self.accounts.wait_for_releases() { self.tree.charge_inode(quota) } else { Err(full) }
-        })?;
+        if !self.charge_or_await_releases(quota, 0, 1, false) {
+            self.tree.charge_inode(quota)?;
+        }
         make().inspect_err(|_| self.tree.release_inode(quota))
     }
 

@@ -332,14 +332,9 @@ impl Volume {
         let blocks = blocks_of(offset, length);
         let missing: Vec<_> = charge.extents.missing(blocks.clone()).collect();
         let wanted = missing.iter().map(|gap| gap.end - gap.start).sum();
-        let charged = self.tree.charge_all_blocks(charge.quota, wanted, privileged);
-        charged.or_else(|full| {
-            if self.accounts.wait_for_releases() {
-                self.tree.charge_all_blocks(charge.quota, wanted, privileged)
-            } else {
-                Err(full)
-            }
-        })?;
+        if !self.charge_or_await_releases(charge.quota, wanted, 0, privileged) {
+            self.tree.charge_all_blocks(charge.quota, wanted, privileged)?;
+        }
 
         let size = fstat(&handle.file)?.st_size;
         if let Err(error) = fallocate(&handle.file, mode, offset, length) {
@@ -434,15 +429,10 @@ impl Volume {
         }
     }
 
-    /// Charges blocks to a quota. If it is full, waits for pending closes of deleted files to free space, and
-    /// retries.
+    /// Charges blocks to a quota. If it is full, first waits for pending closes of deleted files to free space.
     fn charge_blocks(&self, quota: QuotaId, wanted: u64, privileged: bool) -> Grant {
-        let grant = self.tree.charge_blocks(quota, wanted, privileged);
-        if grant == Grant::All || !self.accounts.wait_for_releases() {
-            return grant;
-        }
-        if let Grant::Part(blocks, _) = grant {
-            self.tree.release_blocks(quota, blocks);
+        if self.charge_or_await_releases(quota, wanted, 0, privileged) {
+            return Grant::All;
         }
         self.tree.charge_blocks(quota, wanted, privileged)
     }

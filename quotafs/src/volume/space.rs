@@ -76,6 +76,25 @@ impl Volume {
         self.accounts.is_settling()
     }
 
+    /// The first step of a charge. While deleted files await their release, it charges what is free already, or else
+    /// waits for their space. Returns whether it has charged.
+    pub(super) fn charge_or_await_releases(
+        &self,
+        quota: QuotaId,
+        blocks: u64,
+        inodes: u64,
+        privileged: bool,
+    ) -> bool {
+        if !self.is_settling() {
+            return false;
+        }
+        let is_charged = self.tree.charge_if_free(quota, blocks, inodes, privileged);
+        if !is_charged {
+            self.accounts.wait_for_releases();
+        }
+        is_charged
+    }
+
     /// The `statfs(2)` result for an inode, from the quota that covers it.
     pub fn statfs(&self, id: InodeId) -> Result<Filesystem> {
         self.accounts.wait_for_releases();
