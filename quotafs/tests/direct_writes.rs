@@ -1,4 +1,4 @@
-//! Writes with `O_DIRECT`, whose short counts the kernel can turn into `EIO`.
+//! Writes that bypass the page cache, whose short counts the kernel can turn into `EIO`.
 
 use std::fs::File;
 use std::io;
@@ -58,6 +58,32 @@ fn a_direct_write_that_does_not_fit_gets_enospc_and_takes_no_space() {
             let file = create(disk.path(), is_readable).unwrap();
             assert_eq!(write(&file, &[1; 32_768], 0).unwrap_err().raw_os_error(), Some(libc::ENOSPC));
             assert_eq!(write(&file, &[1; 16_384], 32_768).unwrap(), 16_384);
+        }
+    }
+}
+
+#[test]
+fn an_asynchronous_write_without_o_direct_fills_the_disk_and_gets_enospc() {
+    for is_readable in [false, true] {
+        for size in [0, 64 * KIB] {
+            let disk = QuotaDir::builder().quota(16 * KIB).build().unwrap();
+            let mut options = File::options();
+            let file =
+                options.read(is_readable).write(true).create(true).open(disk.path().join("log")).unwrap();
+            file.set_len(size).unwrap();
+
+            let mut written = 0;
+            let error = loop {
+                match write_asynchronously(&file, &[1; 10_000], written) {
+                    Ok(count) => written += count as u64,
+                    Err(error) => break error,
+                }
+            };
+            assert_eq!(error.raw_os_error(), Some(libc::ENOSPC), "readable: {is_readable}, size: {size}");
+            assert!(written >= 10_000);
+            // The refused write took no space, and an ordinary write is still short.
+            let rest = file.write_at(&[1; 32_768], written).unwrap_or(0);
+            assert_eq!(written + rest as u64, 16 * KIB);
         }
     }
 }

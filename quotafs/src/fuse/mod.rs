@@ -8,6 +8,7 @@
 //! because a fault on `close` would miss the files that were open before its rule.
 
 mod damage;
+mod direct_io;
 mod kernel;
 mod listing;
 mod reply;
@@ -32,6 +33,7 @@ use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
 use crate::quota::blocks_of;
 use crate::trace::Observation;
 use crate::volume::{InodeId, Result, Volume, WAITING_READS_MAX};
+pub(crate) use direct_io::DirectIo;
 pub(crate) use kernel::Kernel;
 use reply::SendReply;
 pub(crate) use sync_scope::is_in_write;
@@ -61,16 +63,6 @@ const CAPABILITIES: [InitFlags; 9] = [
     InitFlags::FUSE_POSIX_ACL,
     InitFlags::FUSE_READDIRPLUS_AUTO,
 ];
-
-/// How the kernel sends calls with `O_DIRECT`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DirectIo {
-    /// A program that submits a call can go on while it hangs. The kernel turns a short write into `EIO`, so a write
-    /// that does not fit must fail as a whole.
-    Asynchronous,
-    /// Submission waits for the call, and the program gets a short write's count.
-    Synchronous,
-}
 
 /// Serves a volume to the kernel.
 #[derive(Debug)]

@@ -17,9 +17,7 @@ use super::damage::{self, override_attributes, refuse_if_full};
 use super::reply::{SendReply, attributes};
 use super::sync_scope::{self, Scope};
 use super::unwritten::WriteReply;
-use super::{
-    DirectIo, Server, Subjects, Transfer, call, is_privileged, keeps_set_id_bits, listing, ranged, run,
-};
+use super::{Server, Subjects, Transfer, call, is_privileged, keeps_set_id_bits, listing, ranged, run};
 use crate::fault::{Caching, Call, Operation, Plan};
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{COPY_BYTES, Change, HandleId, InodeId, New, Owner, Time, Volume};
@@ -374,14 +372,13 @@ impl Filesystem for Server {
         let kernel = is_cached.then(|| self.kernel.clone());
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
 
-        let is_whole = flags.0 & libc::O_DIRECT != 0 && self.direct_io == DirectIo::Asynchronous;
+        let (direct_io, thread) = (self.direct_io, request.pid());
+        let edge = move || direct_io.edge(flags, write_flags, thread);
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
             let written = if is_paging {
                 volume.write_back(open, offset, data, privileged)?
-            } else if is_whole {
-                volume.write_whole(open, offset, data, privileged)?
             } else {
-                volume.write(open, offset, data, privileged)?
+                volume.write_with_edge(open, offset, data, privileged, edge)?
             };
             if is_cached {
                 volume.note_cached_write(id, offset, written as u64);

@@ -43,16 +43,24 @@ pub(crate) fn is_in_write(thread: u32) -> bool {
     system_call(thread).and_then(|call| parse(&call, || None)) == Some(Scope::Written)
 }
 
-/// The content of `/proc/ID/syscall`: the call's number, and its arguments in hexadecimal.
+/// Whether `thread` is in a system call that waits for a write, or its system call cannot be read.
+pub(super) fn may_await_write(thread: u32) -> bool {
+    let Some(call) = system_call(thread) else { return true };
+    let Some(Ok(number)) = call.split_whitespace().next().map(str::parse) else { return false };
+    WRITES.contains(&number) || number == libc::SYS_copy_file_range
+}
+
+/// The content of `/proc/ID/syscall`: the call's number and its arguments in hexadecimal, or "running".
 fn system_call(thread: u32) -> Option<String> {
-    for _ in 0..READS_MAX {
-        let call = std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok()?;
+    let read = || std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
+    for _ in 1..READS_MAX {
+        let call = read()?;
         if !call.starts_with("running") {
             return Some(call);
         }
         std::thread::yield_now();
     }
-    None
+    read()
 }
 
 fn parse(call: &str, maps: impl FnOnce() -> Option<Vec<u8>>) -> Option<Scope> {

@@ -143,17 +143,22 @@ impl Tree {
 
     /// Charges up to `wanted` blocks to the quota and its ancestors, limited by the one with the least free space.
     pub fn charge_blocks(&self, id: QuotaId, wanted: u64, privileged: bool) -> Grant {
+        self.charge(id, wanted, privileged, AtTheEdge::Short)
+    }
+
+    /// Like [`charge_blocks`](Self::charge_blocks), but grants a part only if both `edge` and the quota allow that.
+    pub(crate) fn charge(&self, id: QuotaId, wanted: u64, privileged: bool, edge: AtTheEdge) -> Grant {
         let mut quotas = self.quotas.lock();
         let fullest = quotas.chain(id).min_by_key(|(_, quota)| quota.free_blocks(privileged));
-        let Some((fullest, free, edge)) =
+        let Some((fullest, free, quota_edge)) =
             fullest.map(|(id, quota)| (id, quota.free_blocks(privileged), quota.limits.at_the_edge))
         else {
             return Grant::Refused(Errno::NOSPC);
         };
-        let (charged, grant) = match edge {
+        let (charged, grant) = match (edge, quota_edge) {
             _ if free >= wanted => (wanted, Grant::All),
-            AtTheEdge::Short => (free, Grant::Part(free, quotas.refuse(fullest))),
-            AtTheEdge::Whole => (0, Grant::Refused(quotas.refuse(fullest))),
+            (AtTheEdge::Short, AtTheEdge::Short) => (free, Grant::Part(free, quotas.refuse(fullest))),
+            _ => (0, Grant::Refused(quotas.refuse(fullest))),
         };
         quotas.for_chain(id, |quota| quota.blocks += charged);
         grant
@@ -161,13 +166,10 @@ impl Tree {
 
     /// Charge all `wanted` blocks or none.
     pub fn charge_all_blocks(&self, id: QuotaId, wanted: u64, privileged: bool) -> Result<(), Errno> {
-        match self.charge_blocks(id, wanted, privileged) {
+        match self.charge(id, wanted, privileged, AtTheEdge::Whole) {
             Grant::All => Ok(()),
             Grant::Refused(refusal) => Err(refusal),
-            Grant::Part(blocks, refusal) => {
-                self.release_blocks(id, blocks);
-                Err(refusal)
-            }
+            Grant::Part(..) => unreachable!("a part was not allowed"),
         }
     }
 

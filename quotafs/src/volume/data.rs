@@ -120,27 +120,27 @@ impl Volume {
 
     /// Writes at `offset` and returns the byte count, which is short if the quota or the disk fills up.
     pub fn write(&self, handle: HandleId, offset: u64, data: &[u8], privileged: bool) -> Result<usize> {
-        let handle = self.handles.get(handle)?;
-        self.charge_and_write(&handle, (handle.synchronous, AtTheEdge::Short), offset, data, privileged)
+        self.write_with_edge(handle, offset, data, privileged, || AtTheEdge::Short)
     }
 
-    /// Like [`write`](Self::write), but writes nothing unless everything fits.
-    pub(crate) fn write_whole(
+    /// Like [`write`](Self::write), but if the data does not fit the quota, asks `edge` whether to write a part.
+    pub(crate) fn write_with_edge(
         &self,
         handle: HandleId,
         offset: u64,
         data: &[u8],
         privileged: bool,
+        edge: impl FnOnce() -> AtTheEdge,
     ) -> Result<usize> {
         let handle = self.handles.get(handle)?;
-        self.charge_and_write(&handle, (handle.synchronous, AtTheEdge::Whole), offset, data, privileged)
+        self.charge_and_write(&handle, (handle.synchronous, edge), offset, data, privileged)
     }
 
     /// The write is short only if both `edge` and the quota allow that.
     fn charge_and_write(
         &self,
         handle: &Handle,
-        (synchronous, edge): (Synchronous, AtTheEdge),
+        (synchronous, edge): (Synchronous, impl FnOnce() -> AtTheEdge),
         offset: u64,
         data: &[u8],
         privileged: bool,
@@ -155,13 +155,9 @@ impl Volume {
         }
 
         let mut charge = RwLockUpgradableReadGuard::upgrade(charge);
-        let (charged, data) = match self.charge_blocks(charge.quota, missing, privileged) {
+        let (charged, data) = match self.charge_blocks(charge.quota, missing, privileged, edge) {
             Grant::All => (missing, data),
             Grant::Refused(refusal) => return Err(refusal),
-            Grant::Part(charged, refusal) if edge == AtTheEdge::Whole => {
-                self.tree.release_blocks(charge.quota, charged);
-                return Err(refusal);
-            }
             Grant::Part(charged, refusal) => {
                 let fits = end_of_granted(&charge.extents, blocks, charged) * BLOCK_BYTES;
                 let length = usize::try_from(fits.saturating_sub(offset)).unwrap_or(usize::MAX);
@@ -192,7 +188,7 @@ impl Volume {
                 let position = offset + written as u64;
                 match self.charge_and_write(
                     &handle,
-                    (Synchronous::Nothing, AtTheEdge::Short),
+                    (Synchronous::Nothing, || AtTheEdge::Short),
                     position,
                     rest,
                     privileged,
@@ -215,14 +211,8 @@ impl Volume {
         if !self.copies_on_write || blocks == 0 {
             return Ok(None);
         }
-        match self.charge_blocks(quota, blocks, privileged) {
-            Grant::All => Ok(Some(Copies { tree: &self.tree, quota, blocks })),
-            Grant::Refused(refusal) => Err(refusal),
-            Grant::Part(charged, refusal) => {
-                self.tree.release_blocks(quota, charged);
-                Err(refusal)
-            }
-        }
+        self.charge_all_blocks(quota, blocks, privileged)?;
+        Ok(Some(Copies { tree: &self.tree, quota, blocks }))
     }
 
     fn write_to(
@@ -332,9 +322,7 @@ impl Volume {
         let blocks = blocks_of(offset, length);
         let missing: Vec<_> = charge.extents.missing(blocks.clone()).collect();
         let wanted = missing.iter().map(|gap| gap.end - gap.start).sum();
-        if !self.charge_or_await_releases(charge.quota, wanted, 0, privileged) {
-            self.tree.charge_all_blocks(charge.quota, wanted, privileged)?;
-        }
+        self.charge_all_blocks(charge.quota, wanted, privileged)?;
 
         let size = fstat(&handle.file)?.st_size;
         if let Err(error) = fallocate(&handle.file, mode, offset, length) {
@@ -430,11 +418,27 @@ impl Volume {
     }
 
     /// Charges blocks to a quota. If it is full, first waits for pending closes of deleted files to free space.
-    fn charge_blocks(&self, quota: QuotaId, wanted: u64, privileged: bool) -> Grant {
-        if self.charge_or_await_releases(quota, wanted, 0, privileged) {
+    fn charge_blocks(
+        &self,
+        quota: QuotaId,
+        wanted: u64,
+        privileged: bool,
+        edge: impl FnOnce() -> AtTheEdge,
+    ) -> Grant {
+        if self.tree.charge_if_free(quota, wanted, 0, privileged)
+            || self.charge_or_await_releases(quota, wanted, 0, privileged)
+        {
             return Grant::All;
         }
-        self.tree.charge_blocks(quota, wanted, privileged)
+        self.tree.charge(quota, wanted, privileged, edge())
+    }
+
+    /// Like [`charge_blocks`](Self::charge_blocks), but charges all or none.
+    fn charge_all_blocks(&self, quota: QuotaId, wanted: u64, privileged: bool) -> Result<()> {
+        if self.charge_or_await_releases(quota, wanted, 0, privileged) {
+            return Ok(());
+        }
+        self.tree.charge_all_blocks(quota, wanted, privileged)
     }
 
     fn free(&self, charge: &mut Charge, blocks: Range<u64>) {

@@ -1,0 +1,34 @@
+//! Decides whether a write that bypasses the page cache may be short.
+//!
+//! The kernel turns the short count of an asynchronous request into `EIO`, so such a write must fit whole or fail. A
+//! request does not say whether it is asynchronous.
+
+use fuser::{OpenFlags, WriteFlags};
+
+use super::sync_scope::may_await_write;
+use crate::quota::AtTheEdge;
+
+/// How the kernel sends calls that bypass the page cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DirectIo {
+    /// A program that submits a call can go on while it hangs.
+    Asynchronous,
+    /// Submission waits for the call, and the program gets a short write's count.
+    Synchronous,
+}
+
+impl DirectIo {
+    /// What to do with a write of `thread` that does not fit.
+    pub(super) fn edge(self, flags: OpenFlags, write_flags: WriteFlags, thread: u32) -> AtTheEdge {
+        if self == Self::Synchronous {
+            return AtTheEdge::Short;
+        }
+        if flags.0 & libc::O_DIRECT != 0 {
+            return AtTheEdge::Whole;
+        }
+        // `FOPEN_DIRECT_IO` also bypasses the cache, and then AIO and io_uring are asynchronous. Only writes that
+        // bypass the cache name a lock owner.
+        let is_uncached = write_flags.contains(WriteFlags::FUSE_WRITE_LOCKOWNER);
+        if is_uncached && !may_await_write(thread) { AtTheEdge::Whole } else { AtTheEdge::Short }
+    }
+}
