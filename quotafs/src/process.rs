@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use rustix::thread::{CapabilitySet, capabilities};
 
 /// A process that has not exited.
 #[derive(Debug, Clone, Copy)]
@@ -114,6 +115,17 @@ pub(crate) fn of_thread(thread: u32) -> Option<u32> {
     }
     let status = std::fs::read(format!("/proc/{thread}/status")).ok()?;
     String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Tgid:"))?.trim().parse().ok()
+}
+
+/// Whether a thread has `CAP_FSETID` in the initial user namespace, where Linux checks it when a file's data changes.
+pub(crate) fn has_fsetid(thread: u32) -> Option<bool> {
+    let sets = capabilities(Some(Pid::from_raw(i32::try_from(thread).ok()?)?)).ok()?;
+    if !sets.effective.contains(CapabilitySet::FSETID) {
+        return Some(false);
+    }
+    // The initial namespace maps all ids. Unlike `ns/user`, this file needs no ptrace permission.
+    let map = std::fs::read_to_string(format!("/proc/{thread}/uid_map")).ok()?;
+    Some(map.split_whitespace().eq(["0", "0", "4294967295"]))
 }
 
 /// The name of a process or thread.

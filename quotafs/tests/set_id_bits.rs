@@ -2,6 +2,7 @@
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _, fchown};
+use std::process::Command;
 
 use quotafs::QuotaDir;
 use rustix::fs::{
@@ -67,4 +68,30 @@ fn a_write_an_allocation_and_a_copy_clear_both_bits() {
     assert_eq!(mode_after(&file, 0o6755, GROUP, allocate), 0o755);
     let copy = || assert_eq!(copy_file_range(&source, None, &file, None, 4), Ok(4));
     assert_eq!(mode_after(&file, 0o6755, GROUP, copy), 0o755);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn an_allocation_keeps_the_bits_for_the_same_callers_as_a_write() {
+    let disk = QuotaDir::builder().build().unwrap();
+    let file = File::create_new(disk.path().join("program")).unwrap();
+    // The kernel decides for a write.
+    for caller in ["env", "setpriv --bounding-set -fsetid", "unshare --map-root-user"] {
+        let modes =
+            ["dd if=/dev/zero count=1 status=none conv=notrunc of=program", "fallocate -l 4096 program"].map(
+                |call| {
+                    file.set_permissions(Permissions::from_mode(0o6755)).unwrap();
+                    assert!(
+                        Command::new("sh")
+                            .args(["-c", &format!("{caller} {call}")])
+                            .current_dir(disk.path())
+                            .status()
+                            .unwrap()
+                            .success()
+                    );
+                    file.metadata().unwrap().permissions().mode()
+                },
+            );
+        assert_eq!(modes[0], modes[1], "{caller}");
+    }
 }

@@ -27,7 +27,6 @@ use std::sync::mpsc::Sender;
 
 use fuser::{InitFlags, KernelConfig, Request};
 use rustix::io::Errno;
-use rustix::thread::{CapabilitySet, Pid, capabilities};
 
 use crate::fault::{self, Caching, Call, Faults, Operation, Plan};
 use crate::quota::blocks_of;
@@ -283,6 +282,21 @@ impl Server {
         }
     }
 
+    /// Like [`privilege_drop`](Self::privilege_drop), for a request in which the kernel does not say whether it is
+    /// needed. It says so only for writes and truncations.
+    fn privilege_drop_by_caller(&self, id: InodeId, request: &Request) -> impl Fn() -> Result<()> + use<> {
+        let (kernel, thread, privileged) = (self.kernel.clone(), request.pid(), is_privileged(request));
+        move || {
+            // A caller outside this process's PID namespace has no id.
+            if !kernel.volume().has_privileges(id)?
+                || crate::process::has_fsetid(thread).unwrap_or(privileged)
+            {
+                return Ok(());
+            }
+            kernel.drop_privileges(id)
+        }
+    }
+
     /// Whether the operation may block for long enough to stall other requests.
     fn may_block(&self, operation: Operation) -> bool {
         use Operation::{
@@ -428,12 +442,4 @@ fn ranged(operation: Operation, request: &Request, offset: u64, length: u64) -> 
 /// that it writes has already been accepted from the application.
 fn is_privileged(request: &Request) -> bool {
     request.uid().is_none_or(|uid| uid == 0)
-}
-
-/// Whether the caller can change a file's data and keep its setuid and setgid bits. The kernel says so only for writes
-/// and truncations.
-fn keeps_set_id_bits(request: &Request) -> bool {
-    // A caller outside this process's PID namespace has no id.
-    let Some(thread) = Pid::from_raw(request.pid().cast_signed()) else { return is_privileged(request) };
-    capabilities(Some(thread)).is_ok_and(|sets| sets.effective.contains(CapabilitySet::FSETID))
 }

@@ -17,7 +17,7 @@ use super::damage::{self, override_attributes, refuse_if_full};
 use super::reply::{SendReply, attributes};
 use super::sync_scope::{self, Scope};
 use super::unwritten::WriteReply;
-use super::{Server, Subjects, Transfer, call, is_privileged, keeps_set_id_bits, listing, ranged, run};
+use super::{Server, Subjects, Transfer, call, is_privileged, listing, ranged, run};
 use crate::fault::{Caching, Call, Operation, Plan};
 use crate::quota::BLOCK_BYTES;
 use crate::volume::{COPY_BYTES, Change, HandleId, InodeId, New, Owner, Time, Volume};
@@ -486,7 +486,7 @@ impl Filesystem for Server {
         let id = inode(number);
         let open = handle(fh);
         let privileged = is_privileged(request);
-        let drop_privileges = self.privilege_drop(id, !keeps_set_id_bits(request));
+        let drop_privileges = self.privilege_drop_by_caller(id, request);
         let call = ranged(Operation::Fallocate, request, offset, length);
         self.serve_with_plan(call, (id, None), reply, move |volume, _, plan| {
             refuse_if_full(plan, volume, (open, offset, length))?;
@@ -530,7 +530,7 @@ impl Filesystem for Server {
         let from = (handle(fh_in), offset_in);
         let to = (handle(fh_out), offset_out);
         let privileged = is_privileged(request);
-        let drop_privileges = self.privilege_drop(inode(ino_out), !keeps_set_id_bits(request));
+        let drop_privileges = self.privilege_drop_by_caller(inode(ino_out), request);
         let length = length.min(COPY_BYTES as u64);
         let call = ranged(Operation::CopyFileRange, request, offset_out, length);
         let subjects = Subjects((inode(ino_out), None), Some((inode(ino_in), None)));
