@@ -6,7 +6,8 @@ use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, pidfd_open, test_kill_process};
 use rustix::thread::{CapabilitySet, capabilities};
 
 /// A process that has not exited.
@@ -72,6 +73,23 @@ pub(crate) fn own_command_line() -> Option<Range<u64>> {
 pub(crate) fn completed_writes(thread: u32) -> Option<u64> {
     let counters = std::fs::read_to_string(format!("/proc/{thread}/task/{thread}/io")).ok()?;
     counters.lines().find_map(|line| line.strip_prefix("syscw:"))?.trim().parse().ok()
+}
+
+/// A thread's CPU time up to its last scheduler tick or context switch. Needs `CONFIG_SCHED_INFO`.
+pub(crate) fn cpu_nanoseconds(thread: u32) -> Option<u64> {
+    let counters = std::fs::read_to_string(format!("/proc/{thread}/schedstat")).ok()?;
+    counters.split(' ').next()?.parse().ok()
+}
+
+/// Whether a thread is known to have exited, or to be exiting.
+pub(crate) fn has_exited(thread: u32) -> bool {
+    if let Some(stat) = stat_fields(thread) {
+        let flags = field(&stat, 9).and_then(|flags| flags.parse::<u32>().ok());
+        return flags.is_some_and(|flags| flags & libc::PF_EXITING.cast_unsigned() != 0);
+    }
+    // `hidepid` also hides threads that exist.
+    let id = i32::try_from(thread).ok().and_then(Pid::from_raw);
+    id.is_some_and(|id| test_kill_process(id) == Err(Errno::SRCH))
 }
 
 /// The ids of all processes.

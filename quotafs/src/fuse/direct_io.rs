@@ -5,7 +5,8 @@
 
 use fuser::{OpenFlags, WriteFlags};
 
-use super::sync_scope::may_await_write;
+use super::system_call::{Activity, activity};
+use crate::process;
 use crate::quota::AtTheEdge;
 
 /// How the kernel sends calls that bypass the page cache.
@@ -18,8 +19,14 @@ pub(crate) enum DirectIo {
 }
 
 impl DirectIo {
-    /// What to do with a write of `thread` that does not fit.
-    pub(super) fn edge(self, flags: OpenFlags, write_flags: WriteFlags, thread: u32) -> AtTheEdge {
+    /// What to do with a write of `length` bytes by `thread` that does not fit.
+    pub(super) fn edge(
+        self,
+        flags: OpenFlags,
+        write_flags: WriteFlags,
+        thread: u32,
+        length: u64,
+    ) -> AtTheEdge {
         if self == Self::Synchronous {
             return AtTheEdge::Short;
         }
@@ -29,6 +36,19 @@ impl DirectIo {
         // `FOPEN_DIRECT_IO` also bypasses the cache, and then AIO and io_uring are asynchronous. Only writes that
         // bypass the cache name a lock owner.
         let is_uncached = write_flags.contains(WriteFlags::FUSE_WRITE_LOCKOWNER);
-        if is_uncached && !may_await_write(thread) { AtTheEdge::Whole } else { AtTheEdge::Short }
+        if is_uncached && !may_await_write(thread, length) { AtTheEdge::Whole } else { AtTheEdge::Short }
+    }
+}
+
+/// Whether `thread` may be in a system call that waits for a write of `length` bytes.
+fn may_await_write(thread: u32, length: u64) -> bool {
+    match activity(thread) {
+        None => !process::has_exited(thread),
+        Some(Activity::Other) => false,
+        Some(Activity::Call(call)) => match (call.number, call.arguments) {
+            // A smaller write is a later one, such as a line for a log.
+            (libc::SYS_write | libc::SYS_pwrite64, [_, _, count, ..]) => count >= length,
+            (number, _) => call.is_write() || number == libc::SYS_copy_file_range,
+        },
     }
 }

@@ -14,6 +14,7 @@ mod listing;
 mod reply;
 mod requests;
 mod sync_scope;
+mod system_call;
 mod turns;
 mod unwritten;
 mod workers;

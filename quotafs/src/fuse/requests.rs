@@ -372,8 +372,8 @@ impl Filesystem for Server {
         let kernel = is_cached.then(|| self.kernel.clone());
         let reply = WriteReply { reply, kernel, id, range: offset..offset + data.len() as u64 };
 
-        let (direct_io, thread) = (self.direct_io, request.pid());
-        let edge = move || direct_io.edge(flags, write_flags, thread);
+        let (direct_io, thread, length) = (self.direct_io, request.pid(), data.len() as u64);
+        let edge = move || direct_io.edge(flags, write_flags, thread, length);
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
             let written = if is_paging {
                 volume.write_back(open, offset, data, privileged)?

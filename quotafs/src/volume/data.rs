@@ -3,6 +3,7 @@
 //! Every call that can allocate space first charges the blocks to the quota, then writes, and finally releases any
 //! blocks that it did not use. This order ensures that the quota is never exceeded, even briefly.
 
+use std::cell::LazyCell;
 use std::ops::Range;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
@@ -123,7 +124,7 @@ impl Volume {
         self.write_with_edge(handle, offset, data, privileged, || AtTheEdge::Short)
     }
 
-    /// Like [`write`](Self::write), but if the data does not fit the quota, asks `edge` whether to write a part.
+    /// Like [`write`](Self::write), but if the data does not fit, asks `edge` whether the count may be short.
     pub(crate) fn write_with_edge(
         &self,
         handle: HandleId,
@@ -133,7 +134,42 @@ impl Volume {
         edge: impl FnOnce() -> AtTheEdge,
     ) -> Result<usize> {
         let handle = self.handles.get(handle)?;
-        self.charge_and_write(&handle, (handle.synchronous, edge), offset, data, privileged)
+        let edge = LazyCell::new(edge);
+        let written =
+            self.charge_and_write(&handle, (handle.synchronous, || *edge), offset, data, privileged)?;
+        let rest = data.get(written..).unwrap_or_default();
+        if !rest.is_empty() && *edge == AtTheEdge::Whole {
+            // The backing filesystem took only a part.
+            self.write_all(&handle, handle.synchronous, offset + written as u64, rest, privileged)?;
+            return Ok(data.len());
+        }
+        Ok(written)
+    }
+
+    /// Goes on after short writes, until all of `data` is written or a write fails.
+    fn write_all(
+        &self,
+        handle: &Handle,
+        synchronous: Synchronous,
+        offset: u64,
+        data: &[u8],
+        privileged: bool,
+    ) -> Result<()> {
+        let mut written = 0;
+        while let Some(rest) = data.get(written..).filter(|rest| !rest.is_empty()) {
+            let position = offset + written as u64;
+            match self.charge_and_write(
+                handle,
+                (synchronous, || AtTheEdge::Short),
+                position,
+                rest,
+                privileged,
+            )? {
+                0 => return Err(Errno::IO),
+                bytes => written += bytes,
+            }
+        }
+        Ok(())
     }
 
     /// The write is short only if both `edge` and the quota allow that.
@@ -182,22 +218,9 @@ impl Volume {
     ) -> Result<usize> {
         let handle = self.handles.get(handle)?;
         if !self.is_filled.load(Ordering::Acquire) {
-            // The kernel takes a short writeback for a complete one, so go on until the error.
-            let mut written = 0;
-            while let Some(rest) = data.get(written..).filter(|rest| !rest.is_empty()) {
-                let position = offset + written as u64;
-                match self.charge_and_write(
-                    &handle,
-                    (Synchronous::Nothing, || AtTheEdge::Short),
-                    position,
-                    rest,
-                    privileged,
-                )? {
-                    0 => return Err(Errno::IO),
-                    bytes => written += bytes,
-                }
-            }
-            return Ok(written);
+            // The kernel takes a short writeback for a complete one.
+            self.write_all(&handle, Synchronous::Nothing, offset, data, privileged)?;
+            return Ok(data.len());
         }
         let mut charge = handle.inode.account.charge.write();
         let written = self.write_to(&handle, Synchronous::Nothing, &charge.extents, offset, data)?;

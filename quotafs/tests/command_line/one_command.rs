@@ -93,6 +93,16 @@ fn run_and_sweep_work_without_root_in_a_user_namespace() {
 }
 
 #[test]
+#[ignore = "needs root"]
+fn a_write_is_short_although_proc_belongs_to_another_pid_namespace() {
+    // On most machines, the ids of a new namespace's first threads also exist outside it.
+    let script = "unshare --pid --fork quotafs run --quota 8Ki -- \
+                  sh -c 'dd if=/dev/zero of=file bs=10000 count=1; stat -c %s file'";
+    let (code, output, errors) = run(&Fixture::new(), script);
+    assert_eq!((code, output.as_str()), (0, "8192\n"), "{errors}");
+}
+
+#[test]
 fn trace_shows_the_process_paths_range_and_result() {
     let fixture = Fixture::new();
     let script = "quotafs trace --json --on changes --quota 4Ki -- sh -c 'head -c 4k /dev/zero > a; mv a b; echo x >> b'";
