@@ -92,6 +92,13 @@ pub(crate) fn has_exited(thread: u32) -> bool {
     id.is_some_and(|id| test_kill_process(id) == Err(Errno::SRCH))
 }
 
+/// Whether a thread is known to run a 32-bit program, while this one is a 64-bit program.
+pub(crate) fn is_32_bit_on_64(thread: u32) -> bool {
+    // The auxiliary vector starts with a small type, and then its value. A word that covers both is large.
+    let Ok(vector) = std::fs::read(format!("/proc/{thread}/auxv")) else { return false };
+    vector.first_chunk().is_some_and(|word| u32::try_from(usize::from_ne_bytes(*word)).is_err())
+}
+
 /// The ids of all processes.
 pub(crate) fn ids() -> impl Iterator<Item = u32> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();

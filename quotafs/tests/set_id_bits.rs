@@ -1,7 +1,7 @@
 //! The calls that clear a file's setuid and setgid bits, as on a local disk.
 
 use std::fs::{File, Permissions};
-use std::os::unix::fs::{FileExt as _, PermissionsExt as _, fchown};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::process::Command;
 
 use quotafs::QuotaDir;
@@ -68,6 +68,22 @@ fn a_write_an_allocation_and_a_copy_clear_both_bits() {
     assert_eq!(mode_after(&file, 0o6755, GROUP, allocate), 0o755);
     let copy = || assert_eq!(copy_file_range(&source, None, &file, None, 4), Ok(4));
     assert_eq!(mode_after(&file, 0o6755, GROUP, copy), 0o755);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_direct_write_that_fails_in_its_middle_clears_both_bits() {
+    let backing = QuotaDir::builder().quota(4096).build().unwrap();
+    let disk = QuotaDir::builder().parent(backing.path()).build().unwrap();
+    let mut options = File::options();
+    let file = options
+        .write(true)
+        .create(true)
+        .custom_flags(libc::O_DIRECT)
+        .open(disk.path().join("program"))
+        .unwrap();
+    let write = || assert_eq!(file.write_at(&[1; 8192], 0).unwrap_err().raw_os_error(), Some(libc::ENOSPC));
+    assert_eq!(mode_after(&file, 0o6755, GROUP, write), 0o755);
 }
 
 #[test]

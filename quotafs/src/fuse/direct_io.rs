@@ -45,6 +45,8 @@ fn may_await_write(thread: u32, length: u64) -> bool {
     match activity(thread) {
         None => !process::has_exited(thread),
         Some(Activity::Other) => false,
+        // A 32-bit program's calls have other numbers.
+        Some(Activity::Call(_)) if process::is_32_bit_on_64(thread) => true,
         Some(Activity::Call(call)) => match (call.number, call.arguments) {
             // A smaller write is a later one, such as a line for a log.
             (libc::SYS_write | libc::SYS_pwrite64, [_, _, count, ..]) => count >= length,

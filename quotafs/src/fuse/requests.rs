@@ -375,6 +375,8 @@ impl Filesystem for Server {
         let (direct_io, thread, length) = (self.direct_io, request.pid(), data.len() as u64);
         let edge = move || direct_io.edge(flags, write_flags, thread, length);
         let write = move |volume: &Volume, offset: u64, data: &[u8]| {
+            // First, as on Linux: a write that fails may have changed the file.
+            drop_privileges()?;
             let written = if is_paging {
                 volume.write_back(open, offset, data, privileged)?
             } else {
@@ -384,7 +386,6 @@ impl Filesystem for Server {
                 volume.note_cached_write(id, offset, written as u64);
             }
             volume.sync_write(open, offset..offset + written as u64, flags.0)?;
-            drop_privileges()?;
             Ok(written)
         };
 

@@ -73,8 +73,7 @@ pub(super) fn activity(thread: u32) -> Option<Activity> {
     Some(Activity::Other)
 }
 
-/// Parses the call's number, its six arguments, and the stack and instruction pointers.
-/// The number is -1 outside a call.
+/// Parses the call's number and its six arguments. The number is -1 outside a call.
 fn parse(line: &str) -> Option<Activity> {
     let mut words = line.split_whitespace();
     let number = words.next()?.parse().ok()?;
@@ -85,11 +84,6 @@ fn parse(line: &str) -> Option<Activity> {
     for argument in &mut arguments {
         *argument = hexadecimal(words.next()?)?;
     }
-    // A 32-bit program numbers its calls differently. A 64-bit one rarely has its stack and code in the first 4 GiB.
-    let (stack, instruction) = (hexadecimal(words.next()?)?, hexadecimal(words.next()?)?);
-    if cfg!(target_pointer_width = "64") && u32::try_from(stack.max(instruction)).is_ok() {
-        return None;
-    }
     Some(Activity::Call(SystemCall { number, arguments }))
 }
 
@@ -97,16 +91,18 @@ pub(super) fn hexadecimal(text: &str) -> Option<u64> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).ok()
 }
 
-#[cfg(all(test, target_pointer_width = "64"))]
+#[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_the_calls_of_a_64_bit_program_are_known() {
-        let call = SystemCall { number: 4, arguments: [1, 0x804_a000, 10_000, 0, 0, 0] };
-        let line = |stack| format!("4 0x1 0x804a000 0x2710 0x0 0x0 0x0 {stack} 0x8049017\n");
-        assert_eq!(parse(&line("0x7ffd6d1c3a58")), Some(Activity::Call(call)));
-        assert_eq!(parse(&line("0xffb2c5ec")), None);
+    fn a_call_is_known_wherever_its_stack_and_code_are() {
+        // The last is a worker thread of io_uring.
+        for pointers in ["0x7ffd6d1c3a58 0x7f0c5a2f1234", "0x4d2e80 0x44a017", "0x0 0x0"] {
+            let call = SystemCall { number: 426, arguments: [4, 1, 1, 3, 0, 0] };
+            let line = format!("426 0x4 0x1 0x1 0x3 0x0 0x0 {pointers}\n");
+            assert_eq!(parse(&line), Some(Activity::Call(call)));
+        }
         assert_eq!(parse("-1 0x0 0x0\n"), Some(Activity::Other));
     }
 }
