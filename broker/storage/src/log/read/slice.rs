@@ -13,11 +13,13 @@ use super::verified_reads::Read;
 use crate::FileError;
 use crate::log::io::DiskFile;
 use crate::log::segment::Segment;
+use crate::log::segment::descriptors::Awaited;
 
 /// The location of consecutive batches in a segment file.
 #[derive(Clone, Debug, Default)]
 pub struct Slice {
     pub(in crate::log) segment: Option<Arc<Segment>>,
+    pub(in crate::log) _awaited: Option<Awaited>,
     /// The segment's truncation count when this slice was created.
     pub(in crate::log) cuts: u64,
     /// The number of external replacements of the segment file that had been detected when this slice was created.
@@ -52,7 +54,13 @@ impl Slice {
     /// when the file is opened.
     pub(super) fn of(view: &SegmentView) -> Self {
         let replacements = view.segment.log.replacements();
-        Self { segment: Some(view.segment.clone()), cuts: view.cuts, replacements, ..Self::default() }
+        Self {
+            segment: Some(view.segment.clone()),
+            _awaited: Some(view.segment.log.await_read()),
+            cuts: view.cuts,
+            replacements,
+            ..Self::default()
+        }
     }
 
     /// Runs `read` unless the segment was truncated or its file replaced since the batches were found.

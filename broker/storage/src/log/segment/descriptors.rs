@@ -21,6 +21,9 @@ use crate::simulation;
 /// The maximum number of eviction candidates examined each time a file is opened.
 const CANDIDATES_MAX: usize = 32;
 
+/// How far a pool may exceed its limit before it closes removed files that are [awaited](Awaited).
+const EXCESS_MAX: usize = 32;
+
 /// The open segment files of one log directory.
 #[derive(Debug, Default)]
 pub(in crate::log) struct Pool {
@@ -38,6 +41,13 @@ pub(super) struct Slot {
     budgets: Arc<Budgets>,
     state: Mutex<State>,
     replacements: AtomicU64,
+}
+
+/// Shows that a file will be read. If it leaves the log meanwhile, it cannot be opened again, so the pool closes
+/// others first.
+#[derive(Clone, Debug)]
+pub(in crate::log) struct Awaited {
+    _slot: Arc<Slot>,
 }
 
 #[derive(Debug, Default)]
@@ -143,13 +153,13 @@ impl Pool {
         self.open.load(Ordering::Relaxed).saturating_sub(allowed)
     }
 
-    fn close_some(&self, mut wanted: usize) {
+    fn close_some(&self, mut wanted: usize, spares_awaited: bool) {
         for _ in 0..CANDIDATES_MAX {
             if wanted == 0 {
                 return;
             }
             let Some(candidate) = self.queue.lock().pop_front() else { return };
-            if candidate.upgrade().is_some_and(|slot| slot.try_close()) {
+            if candidate.upgrade().is_some_and(|slot| slot.try_close(spares_awaited)) {
                 wanted -= 1;
             }
         }
@@ -233,7 +243,13 @@ impl Slot {
 
     /// Tries to close enough files to bring the pool within its descriptor budget, and at least `count` files.
     pub(super) fn close_others(&self, count: usize) {
-        self.budgets.descriptors.close_some(self.budgets.descriptors.excess().max(count));
+        let pool = &self.budgets.descriptors;
+        let excess = pool.excess();
+        pool.close_some(excess.max(count), count == 0 && excess <= EXCESS_MAX);
+    }
+
+    pub(super) fn await_read(self: &Arc<Self>) -> Awaited {
+        Awaited { _slot: Arc::clone(self) }
     }
 
     /// Closes a file that was only read, as if it had never been open.
@@ -281,12 +297,15 @@ impl Slot {
 
     /// Tries to close the file of a slot taken from the eviction queue, and returns whether it did. A file that was
     /// used recently or cannot safely be closed is queued again.
-    fn try_close(self: &Arc<Self>) -> bool {
+    fn try_close(self: &Arc<Self>, spares_awaited: bool) -> bool {
         let mut state = self.state.lock();
         state.is_queued = false;
         let Some(file) = state.file.clone().filter(|_| !state.is_retained) else { return false };
         let is_removed = state.name == Name::Removed;
-        if (std::mem::take(&mut state.was_used) && !is_removed) || !state.is_closable(&file) {
+        let was_used = std::mem::take(&mut state.was_used);
+        // The segment and the caller have the slot. Any further reference awaits a read.
+        let is_needed = if is_removed { spares_awaited && Arc::strong_count(self) > 2 } else { was_used };
+        if is_needed || !state.is_closable(&file) {
             self.enqueue(&mut state);
             return false;
         }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use wire::ids::Offset;
 
-use super::descriptors::{Name, Slot};
+use super::descriptors::{Awaited, Name, Slot};
 use crate::FileError;
 use crate::log::io::{self, DiskFile, is_not_found};
 use crate::log::names::{Kind, SWAP};
@@ -162,6 +162,10 @@ impl SegmentFile {
         if let Some(slot) = self.slot.get().filter(|slot| slot.peek().is_some()) {
             slot.advance_name(Name::Removed);
         }
+    }
+
+    pub(in crate::log) fn await_read(&self) -> Awaited {
+        self.slot().await_read()
     }
 
     pub(crate) fn is_removed(&self) -> bool {

@@ -103,18 +103,40 @@ fn a_slice_is_not_read_from_a_later_log_of_the_same_name() {
     assert_eq!(slice.read().unwrap(), Bytes::new());
 }
 
+/// Discards a segment, and returns a slice of it.
+fn discard_while_read(log: &mut Log, offset: i64) -> Slice {
+    let slice = log.reader().read(Offset(offset), 1 << 20, Offset(offset + 1)).unwrap();
+    log.discard(slice.segment.as_ref().unwrap(), NOW_MS).unwrap();
+    slice
+}
+
+#[test]
+fn a_removed_file_stays_open_until_its_slices_are_sent() {
+    let _entered = one_file();
+    let dir = in_memory();
+    let mut log = write(&dir, &["a", "b", "c"]);
+    let slice = discard_while_read(&mut log, 0);
+    assert_eq!(records(&log, 1), ["1=b", "2=c"]);
+    assert_eq!(slice.read().unwrap().len(), slice.size_bytes());
+
+    drop(slice);
+    assert_eq!(records(&log, 1), ["1=b", "2=c"]);
+    assert_eq!(open_segments(&log), [2]);
+}
+
 #[test]
 fn a_slice_is_not_read_from_the_segment_that_took_its_name() {
     let _entered = one_file();
     let dir = in_memory();
-    let mut log = write(&dir, &["a", "b", "c"]);
-    let slice = first_slice(&log);
+    let mut log = write(&dir, &["a"; 100]);
+    let slice = discard_while_read(&mut log, 0);
     let first = log.shared.read().older[0].clone();
-    log.discard(&first, NOW_MS).unwrap();
     std::fs::write(first.log.path(), batch(&["x"])).unwrap();
     assert_eq!(slice.read().unwrap().len(), slice.size_bytes(), "it is still open");
 
-    records(&log, 1);
+    // Slices keep only a few files open beyond the limit.
+    let _others = Vec::from_iter((1..100).map(|offset| discard_while_read(&mut log, offset)));
+    assert!(open_segments(&log).len() < 40);
     assert_eq!(slice.read().unwrap_err().source.raw_os_error(), Some(Errno::MFILE.raw_os_error()));
 }
 
