@@ -5,6 +5,7 @@ mod failures;
 mod many_partitions;
 mod registration;
 mod requests;
+mod stalled_consumer;
 mod sweep;
 
 const BOTH: &str = "broker,controller";

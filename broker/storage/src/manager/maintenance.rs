@@ -266,6 +266,7 @@ impl Work {
             self.sweep(state);
         }
         self.remove(&mut rounds.deleted, state);
+        self.directory.budgets.close_unlinked_files();
         self.logs.open_rest(&self.directory, &self.config.defaults);
 
         let checkpoint = rounds.checkpoint.has_passed();

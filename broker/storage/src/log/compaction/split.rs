@@ -134,6 +134,7 @@ impl Log {
         view.older.splice(at..=at, [front.clone(), Arc::new(new)]);
         self.shared.split_count.fetch_add(1, Ordering::AcqRel);
         drop(view);
+        source.close_once_unlinked();
 
         if is_deleted {
             self.discard_front(&front, now_ms)?;

@@ -99,7 +99,7 @@ impl Slice {
     /// was truncated.
     pub fn send(&self, socket: impl AsFd, sent: usize) -> Result<Result<usize, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Ok(0)) };
-        let file = segment.log.get()?;
+        let Some(file) = file_unless_gone(segment)? else { return Ok(Err(SendError::Truncated)) };
         let sent = self.unless_changed(segment, || self.send_from(&file, socket, sent));
         sent.unwrap_or(Ok(Err(SendError::Truncated)))
     }
@@ -111,7 +111,7 @@ impl Slice {
         max_bytes: usize,
     ) -> Result<Result<Bytes, SendError>, FileError> {
         let Some(segment) = &self.segment else { return Ok(Err(SendError::Truncated)) };
-        let file = segment.log.get()?;
+        let Some(file) = file_unless_gone(segment)? else { return Ok(Err(SendError::Truncated)) };
         let length = max_bytes.min(self.size_bytes.saturating_sub(skipped_bytes));
         let read =
             self.unless_changed(segment, || file.read_at(self.position + skipped_bytes as u64, length));
@@ -162,5 +162,13 @@ impl Slice {
         let mut batches = Batches::new(bytes.clone());
         batches.by_ref().for_each(drop);
         Ok(bytes.slice(..bytes.len() - batches.rest().len()))
+    }
+}
+
+/// The segment's file, or `None` if it has left the log and was closed.
+fn file_unless_gone(segment: &Segment) -> Result<Option<Arc<DiskFile>>, FileError> {
+    match segment.log.get() {
+        Err(_) if segment.log.is_removed() => Ok(None),
+        file => file.map(Some),
     }
 }

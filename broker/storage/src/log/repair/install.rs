@@ -122,6 +122,9 @@ impl Log {
         patch.runs.splice(&mut view.epochs);
         view.trim_epochs();
         drop(view);
+        if replaces {
+            old.close_once_unlinked();
+        }
         self.epochs_changed = true;
         indexed?;
 

@@ -182,6 +182,7 @@ impl Log {
             self.discard_files(segment.base_offset, now_ms)?;
             segment.release()?;
             self.shared.write().older.remove(0);
+            segment.close_once_unlinked();
         }
         Ok(())
     }

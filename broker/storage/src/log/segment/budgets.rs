@@ -53,6 +53,11 @@ impl Budgets {
         budgets
     }
 
+    /// Frees the space of deleted segments that readers still have.
+    pub(crate) fn close_unlinked_files(&self) {
+        self.descriptors.close_unlinked();
+    }
+
     /// How many of its newest segments each log may pin open, given each log's segment count.
     pub(crate) fn retained_per_log(&self, segment_counts: Vec<usize>) -> usize {
         self.descriptors.retained_per_log(segment_counts)

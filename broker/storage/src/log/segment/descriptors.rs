@@ -21,8 +21,10 @@ use crate::simulation;
 /// The maximum number of eviction candidates examined each time a file is opened.
 const CANDIDATES_MAX: usize = 32;
 
-/// How far a pool may exceed its limit before it closes removed files that are [awaited](Awaited).
+/// A pool closes removed files that are [awaited](Awaited) once it exceeds its limit by this many, or by this
+/// fraction.
 const EXCESS_MAX: usize = 32;
+const EXCESS_DIVISOR: usize = 32;
 
 /// The open segment files of one log directory.
 #[derive(Debug, Default)]
@@ -31,6 +33,8 @@ pub(in crate::log) struct Pool {
     directories: usize,
     /// The eviction queue. Some entries may since have been dropped, closed or pinned open.
     queue: Mutex<VecDeque<Weak<Slot>>>,
+    /// Files that have left their logs, and that readers may still keep open.
+    released: Mutex<VecDeque<Weak<Slot>>>,
     open: AtomicUsize,
     retained: AtomicUsize,
 }
@@ -116,6 +120,17 @@ fn fair_share(mut demands: Vec<usize>, mut left: usize) -> usize {
     usize::MAX
 }
 
+/// Adds a slot, and now and then removes those that were dropped.
+fn push(queue: &mut VecDeque<Weak<Slot>>, slot: Weak<Slot>) {
+    if queue.len() == queue.capacity() {
+        queue.retain(|slot| slot.strong_count() > 0);
+        // The next scan comes after at least as many additions as it has kept.
+        let kept = queue.len();
+        queue.reserve(kept);
+    }
+    queue.push_back(slot);
+}
+
 impl Pool {
     pub(in crate::log) fn new(directories: usize) -> Self {
         Self { directories, ..Self::default() }
@@ -136,14 +151,22 @@ impl Pool {
     }
 
     fn enqueue(&self, slot: Weak<Slot>) {
-        let mut queue = self.queue.lock();
-        if queue.len() == queue.capacity() {
-            queue.retain(|slot| slot.strong_count() > 0);
-            // The next scan comes after at least as many additions as it has kept.
-            let kept = queue.len();
-            queue.reserve(kept);
+        push(&mut self.queue.lock(), slot);
+    }
+
+    /// Closes the released files that were unlinked, so that no slow reader keeps their space.
+    pub(in crate::log) fn close_unlinked(&self) {
+        let released = std::mem::take(&mut *self.released.lock());
+        for slot in released {
+            let Some(alive) = slot.upgrade() else { continue };
+            let Some(file) = alive.peek() else { continue };
+            if rustix::fs::fstat(&*file).is_ok_and(|stat| stat.st_nlink == 0) {
+                alive.advance_name(Name::Removed);
+                alive.close_unwritten();
+            } else {
+                push(&mut self.released.lock(), slot);
+            }
         }
-        queue.push_back(slot);
     }
 
     fn excess(&self) -> usize {
@@ -245,14 +268,20 @@ impl Slot {
     pub(super) fn close_others(&self, count: usize) {
         let pool = &self.budgets.descriptors;
         let excess = pool.excess();
-        pool.close_some(excess.max(count), count == 0 && excess <= EXCESS_MAX);
+        let spares_awaited =
+            count == 0 && excess > 0 && excess <= EXCESS_MAX.min(pool.open_max() / EXCESS_DIVISOR);
+        pool.close_some(excess.max(count), spares_awaited);
+    }
+
+    pub(super) fn close_once_unlinked(self: &Arc<Self>) {
+        push(&mut self.budgets.descriptors.released.lock(), Arc::downgrade(self));
     }
 
     pub(super) fn await_read(self: &Arc<Self>) -> Awaited {
         Awaited { _slot: Arc::clone(self) }
     }
 
-    /// Closes a file that was only read, as if it had never been open.
+    /// Closes a file that needs no sync, as if it had never been open.
     pub(super) fn close_unwritten(&self) {
         if self.state.lock().file.take().is_some() {
             self.budgets.descriptors.open.fetch_sub(1, Ordering::Relaxed);
@@ -323,9 +352,10 @@ impl Slot {
             self.enqueue(&mut state);
             return false;
         }
-        state.file = None;
+        // It may have been unlinked and closed meanwhile.
+        let closed = state.file.take();
         state.closed_as = stamp;
-        self.budgets.descriptors.open.fetch_sub(1, Ordering::Relaxed);
+        self.budgets.descriptors.open.fetch_sub(closed.is_some().into(), Ordering::Relaxed);
         drop(state);
         true
     }

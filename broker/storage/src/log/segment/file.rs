@@ -164,6 +164,13 @@ impl SegmentFile {
         }
     }
 
+    /// Notes that the log no longer needs the file. Readers can then keep it open only until it is unlinked.
+    pub(in crate::log) fn close_once_unlinked(&self) {
+        if let Some(slot) = self.slot.get() {
+            slot.close_once_unlinked();
+        }
+    }
+
     pub(in crate::log) fn await_read(&self) -> Awaited {
         self.slot().await_read()
     }

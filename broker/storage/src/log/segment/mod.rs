@@ -311,6 +311,11 @@ impl Segment {
         self.transactions.hold_open()
     }
 
+    /// Call this when the segment leaves its log, so that no slow reader keeps the space of its files.
+    pub(super) fn close_once_unlinked(&self) {
+        self.indexes().chain([&self.log]).for_each(SegmentFile::close_once_unlinked);
+    }
+
     /// Syncs the segment and its indexes.
     pub(super) fn sync(&self) -> Result<(), FileError> {
         self.log.with(DiskFile::sync)?;

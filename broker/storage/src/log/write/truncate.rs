@@ -268,6 +268,7 @@ impl Log {
             .into_iter()
             .try_for_each(|kind| self.discard_file(kind, segment.base_offset, now_ms))?;
         segment.indexes().chain([&segment.log]).for_each(SegmentFile::set_removed);
+        segment.close_once_unlinked();
         Ok(())
     }
 
