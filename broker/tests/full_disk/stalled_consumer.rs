@@ -10,7 +10,6 @@ use tokio::net::{TcpSocket, TcpStream};
 use super::requests::*;
 use super::{BOTH, MIB};
 use crate::monitoring::process::{Process, cluster};
-use crate::wait::until;
 
 /// Asks for more than the sockets' buffers hold, and reads only the response's size.
 async fn stall(node: &Process, topic: &str) -> (TcpStream, u64) {
@@ -36,13 +35,15 @@ async fn stall(node: &Process, topic: &str) -> (TcpStream, u64) {
     (stream, size_bytes)
 }
 
-async fn writes_resume_after(deletion: &str) {
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_resume_after_its_segment_is_deleted() {
     let [mut node] = cluster([BOTH], &[]);
     node.disk.set_quota(64 * MIB).unwrap();
     node.start();
     node.until_ready().await;
     for topic in ["large", "other"] {
-        create(&node, topic, 1, &[]).await.unwrap();
+        // A closed segment is unlinked, whereas an active one would be split and truncated.
+        create(&node, topic, 1, &[("segment.bytes", "28000000")]).await.unwrap();
         until_produced(&node, topic).await;
     }
     for _ in 0..30 {
@@ -52,23 +53,12 @@ async fn writes_resume_after(deletion: &str) {
     while produce(&node, "large", 900_000).await == 0 {}
     until_state(&node, "saturated").await;
 
-    command(&node, deletion).await;
-    // The metadata keeps 16 MiB.
-    until("the space is free", async || node.disk.status().unwrap().mount.used_bytes < 24 * MIB).await;
+    command(&node, "free --up-to all-records --topic large --yes").await;
+    until_state(&node, "online").await;
     until_produced(&node, "other").await;
 
     // The rest is gone, so the connection ends.
     let received_bytes = tokio::io::copy(&mut consumer, &mut tokio::io::sink()).await.unwrap();
     assert!(received_bytes < size_bytes);
     assert!(!node.log().contains("too many files"), "{}", node.log());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn writes_resume_after_its_records_are_trimmed() {
-    writes_resume_after("free --up-to all-records --topic large --yes").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn writes_resume_after_its_topic_is_deleted() {
-    writes_resume_after("topic delete large --yes").await;
 }

@@ -32,6 +32,9 @@ const RETENTION_FIRST: Duration = Duration::from_secs(30);
 
 /// The interval between checks of `file.delete.delay.ms`.
 const SWEEP_MS: u64 = 10_000;
+/// How long responses may go on with a segment that is unlinked early, as by a second compaction: the default
+/// `request.timeout.ms`.
+const READERS_DELAY: Duration = Duration::from_secs(30);
 
 /// The interval between checks of `flush.ms`.
 const FLUSH_MS: u64 = 1_000;
@@ -266,7 +269,8 @@ impl Work {
             self.sweep(state);
         }
         self.remove(&mut rounds.deleted, state);
-        self.directory.budgets.close_unlinked_files();
+        let delay = if state == State::Saturated { Duration::ZERO } else { READERS_DELAY };
+        self.directory.budgets.close_unlinked_files(delay);
         self.logs.open_rest(&self.directory, &self.config.defaults);
 
         let checkpoint = rounds.checkpoint.has_passed();

@@ -207,11 +207,9 @@ impl LogReader {
         self.0.write().may_be_compacted = true;
     }
 
-    /// Stops reporting damage and keeping unlinked files open, because the files are about to be deleted.
+    /// Stops reporting damage, because the files are about to be deleted.
     pub(crate) fn retire(&self) {
-        let mut view = self.0.write();
-        view.begin_truncation();
-        view.segments().for_each(|segment| segment.close_once_unlinked());
+        self.0.write().begin_truncation();
     }
 
     /// The offsets to checkpoint.

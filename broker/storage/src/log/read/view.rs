@@ -158,6 +158,7 @@ impl Shared {
             self.note_damage_change();
         }
         std::mem::swap(&mut *view, &mut *other);
+        other.close_files_once_unlinked();
     }
 
     pub(crate) fn write(&self) -> RwLockWriteGuard<'_, View> {
@@ -244,8 +245,14 @@ impl View {
         self.high_watermark = self.high_watermark.max(self.start_offset);
     }
 
+    /// Call this when all segments leave the log.
+    fn close_files_once_unlinked(&self) {
+        self.segments().for_each(|segment| segment.close_once_unlinked());
+    }
+
     /// Replaces `old` with `new`, which has the same records.
     pub(crate) fn exchange(&mut self, old: &Arc<Segment>, new: Arc<Segment>) {
+        old.close_once_unlinked();
         if Arc::ptr_eq(&self.active, old) {
             self.active = new;
         } else if let Some(place) = self.older.iter_mut().find(|segment| Arc::ptr_eq(segment, old)) {
@@ -296,6 +303,7 @@ impl View {
         let offset = segment.base_offset;
         self.is_truncating = false;
         self.damage = DamageList::default();
+        self.close_files_once_unlinked();
         self.older.clear();
         self.tail_cache.clear();
         self.active = segment;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -53,9 +54,9 @@ impl Budgets {
         budgets
     }
 
-    /// Frees the space of deleted segments that readers still have.
-    pub(crate) fn close_unlinked_files(&self) {
-        self.descriptors.close_unlinked();
+    /// Frees the space of deleted segments that readers have kept for `delay`.
+    pub(crate) fn close_unlinked_files(&self, delay: Duration) {
+        self.descriptors.close_unlinked(delay);
     }
 
     /// How many of its newest segments each log may pin open, given each log's segment count.

@@ -8,6 +8,7 @@ use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rustix::fs::Stat;
@@ -33,8 +34,8 @@ pub(in crate::log) struct Pool {
     directories: usize,
     /// The eviction queue. Some entries may since have been dropped, closed or pinned open.
     queue: Mutex<VecDeque<Weak<Slot>>>,
-    /// Files that have left their logs, and that readers may still keep open.
-    released: Mutex<VecDeque<Weak<Slot>>>,
+    /// Files that have left their logs, and that readers may still keep open, and when they left.
+    released: Mutex<VecDeque<(Weak<Slot>, Instant)>>,
     open: AtomicUsize,
     retained: AtomicUsize,
 }
@@ -120,15 +121,15 @@ fn fair_share(mut demands: Vec<usize>, mut left: usize) -> usize {
     usize::MAX
 }
 
-/// Adds a slot, and now and then removes those that were dropped.
-fn push(queue: &mut VecDeque<Weak<Slot>>, slot: Weak<Slot>) {
+/// Adds an entry, and now and then removes those whose slots were dropped.
+fn push<T>(queue: &mut VecDeque<T>, entry: T, slot: fn(&T) -> &Weak<Slot>) {
     if queue.len() == queue.capacity() {
-        queue.retain(|slot| slot.strong_count() > 0);
+        queue.retain(|entry| slot(entry).strong_count() > 0);
         // The next scan comes after at least as many additions as it has kept.
         let kept = queue.len();
         queue.reserve(kept);
     }
-    queue.push_back(slot);
+    queue.push_back(entry);
 }
 
 impl Pool {
@@ -151,20 +152,24 @@ impl Pool {
     }
 
     fn enqueue(&self, slot: Weak<Slot>) {
-        push(&mut self.queue.lock(), slot);
+        push(&mut self.queue.lock(), slot, |slot| slot);
     }
 
-    /// Closes the released files that were unlinked, so that no slow reader keeps their space.
-    pub(in crate::log) fn close_unlinked(&self) {
+    fn release(&self, slot: Weak<Slot>, since: Instant) {
+        push(&mut self.released.lock(), (slot, since), |(slot, _)| slot);
+    }
+
+    /// Closes the unlinked files that left their logs at least `delay` ago, so that no slow reader keeps their space.
+    pub(in crate::log) fn close_unlinked(&self, delay: Duration) {
         let released = std::mem::take(&mut *self.released.lock());
-        for slot in released {
+        for (slot, since) in released {
             let Some(alive) = slot.upgrade() else { continue };
             let Some(file) = alive.peek() else { continue };
-            if rustix::fs::fstat(&*file).is_ok_and(|stat| stat.st_nlink == 0) {
+            if since.elapsed() >= delay && rustix::fs::fstat(&*file).is_ok_and(|stat| stat.st_nlink == 0) {
                 alive.advance_name(Name::Removed);
                 alive.close_unwritten();
             } else {
-                push(&mut self.released.lock(), slot);
+                self.release(slot, since);
             }
         }
     }
@@ -274,7 +279,7 @@ impl Slot {
     }
 
     pub(super) fn close_once_unlinked(self: &Arc<Self>) {
-        push(&mut self.budgets.descriptors.released.lock(), Arc::downgrade(self));
+        self.budgets.descriptors.release(Arc::downgrade(self), Instant::now());
     }
 
     pub(super) fn await_read(self: &Arc<Self>) -> Awaited {

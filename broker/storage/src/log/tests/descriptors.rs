@@ -2,10 +2,12 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::io::Errno;
 
 use super::*;
+use crate::log::Budgets;
 use crate::log::io::fault::{self, Fault};
 use crate::simulation::{self, Change, Entered, Environment};
 
@@ -187,4 +189,34 @@ fn a_restore_leaves_the_files_of_closed_segments_in_place() {
 
     assert!(log.restore(NOW_MS).unwrap().put_aside.is_empty());
     assert_eq!(records(&log, 0), ["0=a", "1=b", "2=c"]);
+}
+
+#[test]
+fn a_slice_keeps_an_unlinked_file_only_for_the_delay_however_its_segment_left() {
+    let leave: [fn(&mut Log); 3] = [
+        |_| {},
+        |log| log.reopen(NOW_MS).unwrap(),
+        |log| {
+            std::fs::remove_file(Kind::OffsetIndex.path(log.folder(), Offset(0))).unwrap();
+            log.restore(NOW_MS).unwrap();
+        },
+    ];
+    for (way, leave) in leave.into_iter().enumerate() {
+        let dir = in_memory();
+        let mut log = write(&dir, &["a", "b"]);
+        let budgets = Budgets::of_log(log.folder());
+        let slice = first_slice(&log);
+        let is_open = || slice.segment.as_ref().unwrap().log.opened().is_some();
+        leave(&mut log);
+        let first = log.shared.read().older[0].clone();
+        log.discard(&first, NOW_MS).unwrap();
+        budgets.close_unlinked_files(Duration::ZERO);
+        assert!(is_open(), "{way}");
+
+        log.remove_deleted(NOW_MS).unwrap();
+        budgets.close_unlinked_files(Duration::MAX);
+        assert!(is_open(), "{way}");
+        budgets.close_unlinked_files(Duration::ZERO);
+        assert!(!is_open(), "{way}");
+    }
 }
