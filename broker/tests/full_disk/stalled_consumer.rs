@@ -26,7 +26,7 @@ async fn stall(node: &Process, topic: &str) -> (TcpStream, u64) {
     frame.put(request);
 
     let socket = TcpSocket::new_v4().unwrap();
-    // Otherwise the kernel enlarges it, and the transfer goes on.
+    // A fixed size, so that the stall does not depend on the kernel's tuning.
     socket.set_recv_buffer_size(4096).unwrap();
     let mut stream = socket.connect(node.address().parse().unwrap()).await.unwrap();
     stream.write_all(&frame).await.unwrap();
