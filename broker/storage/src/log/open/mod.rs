@@ -249,6 +249,10 @@ impl Log {
         let shared = self.shared.clone();
         let checkpointed = self.checkpointed;
         shared.replace(&opened.shared);
+        // Later changes to the files invalidate only the byte ranges in the new segments.
+        for replaced in opened.shared.read().segments() {
+            replaced.withdraw(replaced.size_bytes());
+        }
         *self = Self {
             shared,
             checkpointed,

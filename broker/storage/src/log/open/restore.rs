@@ -295,8 +295,16 @@ fn move_pieces(
             return Err(FileError::of("restore", copy.path())(reason));
         }
         segment.note_moved(position + piece.len() as u64);
+        // The hole must not end within a page. The kernel would zero that page in place, although a socket may still
+        // refer to it.
+        let moved_bytes = segment.moved_bytes();
+        let end = if moved_bytes < size_bytes {
+            moved_bytes
+        } else {
+            size_bytes.next_multiple_of(PIECE_BYTES as u64)
+        };
         // If the filesystem cannot punch holes, the space is freed when the file is closed.
-        file.punch_hole(position..segment.moved_bytes());
+        file.punch_hole(position..end);
     }
     Ok(())
 }

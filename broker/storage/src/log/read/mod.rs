@@ -207,9 +207,11 @@ impl LogReader {
         self.0.write().may_be_compacted = true;
     }
 
-    /// Stops reporting damage, because the files are about to be deleted.
+    /// Stops reporting damage and keeping unlinked files open, because the files are about to be deleted.
     pub(crate) fn retire(&self) {
-        self.0.write().begin_truncation();
+        let mut view = self.0.write();
+        view.begin_truncation();
+        view.close_files_once_unlinked();
     }
 
     /// The offsets to checkpoint.

@@ -246,7 +246,7 @@ impl View {
     }
 
     /// Call this when all segments leave the log.
-    fn close_files_once_unlinked(&self) {
+    pub(super) fn close_files_once_unlinked(&self) {
         self.segments().for_each(|segment| segment.close_once_unlinked());
     }
 

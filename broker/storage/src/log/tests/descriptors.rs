@@ -1,5 +1,7 @@
 //! Tests a log with so few descriptors that opening one file closes the others.
 
+use std::io::Read as _;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -218,5 +220,46 @@ fn a_slice_keeps_an_unlinked_file_only_for_the_delay_however_its_segment_left() 
         assert!(is_open(), "{way}");
         budgets.close_unlinked_files(Duration::ZERO);
         assert!(!is_open(), "{way}");
+    }
+}
+
+#[test]
+fn a_slice_keeps_no_unlinked_file_of_a_deleted_log() {
+    let dir = in_memory();
+    let log = write(&dir, &["a", "b"]);
+    let slice = first_slice(&log);
+    std::fs::remove_file(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+    let is_kept = || {
+        Budgets::of_log(log.folder()).close_unlinked_files(Duration::ZERO);
+        slice.segment.as_ref().unwrap().log.opened().is_some()
+    };
+    assert!(is_kept(), "the log may yet restore it");
+    log.reader().retire();
+    assert!(!is_kept());
+}
+
+#[test]
+fn a_restore_sends_no_zeros_in_place_of_records() {
+    for is_reopened in [false, true] {
+        let dir = in_memory();
+        let mut log = write(&dir, &["a", "b"]);
+        let slice = first_slice(&log);
+        let records = slice.read().unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut consumer = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (socket, _) = listener.accept().unwrap();
+        assert_eq!(slice.send(&socket, 0).unwrap().unwrap(), records.len());
+
+        if is_reopened {
+            log.reopen(NOW_MS).unwrap();
+            first_slice(&log);
+        }
+        std::fs::remove_file(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+        assert_eq!(log.restore(NOW_MS).unwrap().lost, []);
+
+        assert!(slice.send(&socket, 0).unwrap().is_err(), "reopened: {is_reopened}");
+        let mut queued = vec![0; records.len()];
+        consumer.read_exact(&mut queued).unwrap();
+        assert_eq!(queued, records);
     }
 }
