@@ -46,6 +46,19 @@ impl EpochFloors {
         self.by_topic.get(&topic).copied().unwrap_or(LeaderEpoch(0))
     }
 
+    /// The epoch in which a partition that is added to `topic` starts.
+    pub(super) fn of_added(&self, topic: TopicId, image: &MetadataImage) -> LeaderEpoch {
+        if let Some(floor) = self.by_topic.get(&topic) {
+            return *floor;
+        }
+        // A topic that this controller adopted has skipped the epochs of its lost metadata. That may have had the
+        // added partition too, and its log may return.
+        match image.partition(topic, 0) {
+            Some(first) if first.leader_epoch.0 >= SKIPPED_EPOCHS_MIN => first.leader_epoch,
+            _ => LeaderEpoch(0),
+        }
+    }
+
     /// An epoch after `used`, and after those that the history of `used` may have gone on to use. `None` if `used` is
     /// too high for that.
     pub(super) fn after(&self, used: LeaderEpoch, now: SystemTime) -> Option<LeaderEpoch> {

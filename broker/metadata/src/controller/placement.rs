@@ -214,7 +214,7 @@ impl Draft<'_> {
             replicas,
             isr,
             leader,
-            leader_epoch: self.sessions.epoch_floors.of(topic_id),
+            leader_epoch: self.sessions.epoch_floors.of_added(topic_id, self.image()),
             partition_epoch: 0,
             ..PartitionRecord::default()
         });

@@ -1,5 +1,6 @@
 //! The rules of `docs/reference/elections.md`, one example each, and a model check of them all.
 
+mod adoption;
 mod cluster;
 mod min_isr;
 mod model;
