@@ -52,8 +52,10 @@ async fn compact(cluster: &Cluster) {
 }
 
 /// A cluster whose only running replica has compacted away the epochs in which the absent one has diverged.
-async fn with_compacted_epochs() -> Cluster {
-    let mut cluster = Cluster::start_with(3, |_| vec![("log.cleaner.backoff.ms", "100".to_owned())]).await;
+async fn with_compacted_epochs(extra: &[(&'static str, &str)]) -> Cluster {
+    let settings = extra.iter().chain(&[("log.cleaner.backoff.ms", "100")]);
+    let settings = Vec::from_iter(settings.map(|(key, value)| (*key, (*value).to_owned())));
+    let mut cluster = Cluster::start_with(3, |_| settings.clone()).await;
     cluster.create_topic_on("t", &[ABSENT, ORIGINAL]).await;
     cluster.configure(TOPIC, "min.compaction.lag.ms", "3600000").await;
     cluster.configure(TOPIC, "cleanup.policy", "compact").await;
@@ -106,14 +108,28 @@ async fn set_request_quota(cluster: &Cluster, percentage: f64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_copied_a_compacted_log_makes_a_diverged_follower_truncate() {
-    check_copy(with_compacted_epochs().await).await;
+    check_copy(with_compacted_epochs(&[]).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_copies_the_epochs_from_a_leader_that_accepts_one_connection() {
-    let mut cluster = with_compacted_epochs().await;
+    let mut cluster = with_compacted_epochs(&[]).await;
     allow_one_connection(&mut cluster).await;
     check_copy(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_copies_a_compacted_log_while_another_partition_fills_the_responses() {
+    // Each response has one batch, so the backlog takes far more fetches than the compacted log.
+    let cluster = with_compacted_epochs(&[("replica.fetch.response.max.bytes", "1")]).await;
+    cluster.create_topic_on("u", &[ORIGINAL]).await;
+    let backlog = vec![("key".to_owned(), "value".to_owned()); 20_000];
+    librdkafka::produce(cluster.address(NEW), "u", &[("batch.num.messages", "1")], backlog).await;
+
+    cluster.plimsoll(NEW, &["partition", "move", "--yes", "--replicas=3,1", "u-0", "t-0"]).await.unwrap();
+    cluster.until_partition("the new replica is in sync", "t", |it| it.isr_nodes.len() == 2).await;
+    assert_eq!(cluster.partition("u", NEW).await.unwrap().isr_nodes.len(), 1, "the backlog went first");
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

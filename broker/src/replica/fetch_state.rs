@@ -120,8 +120,10 @@ impl PartitionFetchState {
                 }
                 // The records are fetched again after the lookup, so that they do not stay in memory.
                 let Some(gaps) = self.epochs.gaps(partition.log(), &records) else { return false };
+                let has_records = !records.is_empty();
                 let copied = partition.copied(*following, records, gaps, committed, start).await;
-                if copied.is_ok() {
+                // Other partitions may have filled the response. The answers are then needed for a later one.
+                if has_records && copied.is_ok() {
                     self.epochs = LeaderEpochs::default();
                 }
                 self.lags = self.partition.log().end_offset() < committed;
