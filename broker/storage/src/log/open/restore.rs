@@ -134,6 +134,8 @@ impl Log {
         let restored = Segment::open(&self.dir, segment.base_offset, false)?;
         restored.log.get()?;
         self.shared.write().exchange(segment, Arc::new(restored));
+        // Later changes to the file invalidate only the byte ranges in the new segment.
+        segment.withdraw(segment.size_bytes());
         Ok(())
     }
 

@@ -240,7 +240,7 @@ fn a_slice_keeps_no_unlinked_file_of_a_deleted_log() {
 
 #[test]
 fn a_restore_sends_no_zeros_in_place_of_records() {
-    for is_reopened in [false, true] {
+    for before in ["nothing", "reopened", "linked again"] {
         let dir = in_memory();
         let mut log = write(&dir, &["a", "b"]);
         let slice = first_slice(&log);
@@ -250,14 +250,20 @@ fn a_restore_sends_no_zeros_in_place_of_records() {
         let (socket, _) = listener.accept().unwrap();
         assert_eq!(slice.send(&socket, 0).unwrap().unwrap(), records.len());
 
-        if is_reopened {
+        let path = Kind::Log.path(log.folder(), Offset(0));
+        if before == "reopened" {
             log.reopen(NOW_MS).unwrap();
-            first_slice(&log);
+        } else if before == "linked again" {
+            let aside = dir.path().join("aside");
+            std::fs::rename(&path, &aside).unwrap();
+            log.restore(NOW_MS).unwrap();
+            std::fs::remove_file(aside).unwrap();
         }
-        std::fs::remove_file(Kind::Log.path(log.folder(), Offset(0))).unwrap();
+        first_slice(&log);
+        std::fs::remove_file(path).unwrap();
         assert_eq!(log.restore(NOW_MS).unwrap().lost, []);
 
-        assert!(slice.send(&socket, 0).unwrap().is_err(), "reopened: {is_reopened}");
+        assert!(slice.send(&socket, 0).unwrap().is_err(), "{before}");
         let mut queued = vec![0; records.len()];
         consumer.read_exact(&mut queued).unwrap();
         assert_eq!(queued, records);
