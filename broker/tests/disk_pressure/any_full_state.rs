@@ -194,8 +194,9 @@ async fn following_the_advice_ends_fixed_full_states() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn long_following_the_advice_ends_more_fixed_full_states() {
-    // In the last, the damaged segment could be split only if its batches filled each new segment exactly.
-    for seed in (2..6).chain([3_770_240_474]) {
+    // In the last two, the damaged segment could be split only if its batches filled each new segment exactly, or if
+    // the repair wrote no file first.
+    for seed in (2..6).chain([3_770_240_474, 2_004_599_981]) {
         check(seed).await;
     }
 }

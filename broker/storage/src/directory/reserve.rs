@@ -38,8 +38,8 @@ const INODES_MIN: u64 = 8;
 const STEP_INODES: u64 = 24;
 /// The inodes that a new segment needs: its log file, two indexes and a producer snapshot.
 const SEGMENT_INODES: u64 = FILES_PER_SEGMENT + 1;
-/// The most small files that a trim and the roll of its segment add.
-const TRIM_FILES: u64 = 8;
+/// The most small files that a trim or a repair, and the roll of its segment, add before a split.
+const PREPARATION_FILES: u64 = 8;
 
 /// The free space thresholds below which each `ReserveUse` is refused, in shares (eighths of the reserve).
 #[derive(Clone, Copy, Debug)]
@@ -274,8 +274,13 @@ impl LogDirectory {
     /// files. The new segments must leave the inodes that the directory needs to come back online.
     pub(crate) fn trim_budget(&self, deleted_segments: u64) -> SplitBudget {
         // The source's inodes, which the split frees at its end, are left for a new directory's first checkpoints.
-        let kept_inodes = self.own_return_inodes().max(2 * INODES_MIN) + TRIM_FILES;
-        self.split_budget_after(deleted_segments * FILES_PER_SEGMENT, kept_inodes, TRIM_FILES)
+        let kept_inodes = self.own_return_inodes().max(2 * INODES_MIN) + PREPARATION_FILES;
+        self.split_budget_after(deleted_segments * FILES_PER_SEGMENT, kept_inodes, PREPARATION_FILES)
+    }
+
+    /// The limits for the split in a planned repair, which first rolls the segment and writes its patch.
+    pub(crate) fn repair_budget(&self) -> SplitBudget {
+        self.split_budget_after(0, 2 * INODES_MIN + PREPARATION_FILES, PREPARATION_FILES)
     }
 
     fn split_budget_after(&self, freed_inodes: u64, kept_inodes: u64, kept_blocks: u64) -> SplitBudget {

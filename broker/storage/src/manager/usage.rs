@@ -114,7 +114,7 @@ impl PartitionLog {
     /// When its directory is offline or stalled.
     pub async fn can_split_behind(&self, damaged: Range<Offset>) -> Result<bool, PartitionError> {
         let directory = Arc::clone(&self.place().directory);
-        self.administer(move |log| log.can_split_behind(&damaged, directory.split_budget())).await
+        self.administer(move |log| log.can_split_behind(&damaged, directory.repair_budget())).await
     }
 
     /// The size of the batches that precede `offset` in its segment.
