@@ -119,7 +119,8 @@ async fn a_follower_copies_the_epochs_from_a_leader_that_accepts_one_connection(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_copies_a_compacted_log_while_another_partition_fills_the_responses() {
+#[ignore = "long"]
+async fn long_a_follower_copies_a_compacted_log_while_another_partition_fills_the_responses() {
     // Each response has one batch, so the backlog takes far more fetches than the compacted log.
     let cluster = with_compacted_epochs(&[("replica.fetch.response.max.bytes", "1")]).await;
     cluster.create_topic_on("u", &[ORIGINAL]).await;
