@@ -4,6 +4,7 @@ use tokio::process::Command;
 
 use super::support::*;
 use crate::cluster::{Cluster, until};
+use crate::commands::shell::Shell;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_forecast_the_watermarks_status_metrics_and_advice_cover_inodes() {
@@ -45,6 +46,8 @@ async fn the_forecast_the_watermarks_status_metrics_and_advice_cover_inodes() {
     assert!(stdout(log_dirs(cluster.address(1), &[]).await).contains("no free inodes"));
     let advice = stdout(log_dirs(cluster.address(1), &["--advise"]).await);
     assert!(advice.contains("It is short of inodes"), "{advice}");
+    let plan = Shell::new(cluster.address(1)).ok("plimsoll free --dry-run").await;
+    assert!(plan.contains(" inodes to come back online."), "{plan}");
     let options = json(cluster.address(1), &["--advise"]).await["directories"][0]["options"].take();
     let frees_most = |it: &serde_json::Value| it["topic"] == "t" && it["freed_inodes"].as_u64() > Some(90);
     assert!(options.as_array().unwrap().iter().any(frees_most), "{options}");

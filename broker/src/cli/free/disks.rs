@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use admin::client::Admin;
-use admin::terminal::{Failures, printable};
+use admin::terminal::{Failures, bytes, count, printable};
 use anyhow::ensure;
 use futures::future::join_all;
 use serde::Serialize;
@@ -94,6 +94,15 @@ impl Disk {
 
     pub(super) const fn needed(&self) -> Freed {
         Freed { bytes: self.needed_bytes, inodes: self.needed_inodes }
+    }
+
+    /// What it needs, such as `10.0 MiB and 56 inodes`.
+    pub(super) fn need_in_words(&self) -> String {
+        match (self.needed_bytes, self.needed_inodes) {
+            (needed_bytes, 0) => bytes(needed_bytes),
+            (0, inodes) => count(inodes, "inode"),
+            (needed_bytes, inodes) => format!("{} and {}", bytes(needed_bytes), count(inodes, "inode")),
+        }
     }
 
     pub(super) fn is_short(&self) -> bool {

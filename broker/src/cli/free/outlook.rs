@@ -54,11 +54,11 @@ impl fmt::Display for Outlook<'_> {
                     bytes(disk.usable_bytes)
                 )?,
             }
-            if disk.needed_bytes > 0 {
+            if disk.is_short() {
                 writeln!(
                     f,
                     "It needs {} more to get below its high disk watermark. `plimsoll free` alone lists the options.",
-                    bytes(disk.needed_bytes)
+                    disk.need_in_words()
                 )?;
             }
             if disk.is_relieved && !was_full {

@@ -27,9 +27,9 @@ impl fmt::Display for Screen<'_> {
         });
         write!(f, "{}", Table::new(["BROKER", "STATE", "FREE", "DIRECTORY"], rows))?;
 
-        for disk in directories.iter().filter(|disk| disk.needed_bytes > 0) {
+        for disk in directories.iter().filter(|disk| disk.is_short()) {
             let goal = if disk.is_full() { "come back online" } else { "get below its high disk watermark" };
-            writeln!(f, "{} needs {} to {goal}.", disk.place, bytes(disk.needed_bytes))?;
+            writeln!(f, "{} needs {} to {goal}.", disk.place, disk.need_in_words())?;
         }
         for place in directories.iter().map(|disk| &disk.place) {
             if let Some(backlog_bytes) = self.backlogs.get(place) {
