@@ -6,6 +6,7 @@ mod any_full_state;
 mod ballast;
 mod coordinators;
 mod copy_on_write;
+mod damage_advice;
 mod destruction;
 mod early_deletion;
 mod forecast;

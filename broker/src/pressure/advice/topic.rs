@@ -267,14 +267,13 @@ fn superseded_bytes(replica: &ReplicaUsage, segment: &SegmentUsage) -> u64 {
     segment.superseded_bytes.unwrap_or(gain_bytes).min(segment.size_bytes)
 }
 
-/// Whether the broker can split each damaged segment, as it must to change it without room for a copy, and can then
-/// compact it.
+/// Whether the broker can copy or split each damaged segment, and can then compact it.
 fn has_room_to_drop_damaged(replica: &ReplicaUsage) -> bool {
     let Some(bytes_max) = replica.split_bytes_max else { return true };
     replica.damage.iter().all(|damage| {
         let segment = replica.segments.iter().find(|segment| segment.next_offset > damage.first_offset);
         let size_bytes = segment.map_or(0, |segment| segment.size_bytes);
-        damage.can_split.unwrap_or(size_bytes <= bytes_max)
+        damage.has_room.unwrap_or(size_bytes <= bytes_max)
             && segment.is_none_or(|segment| has_room_to_compact_segment(replica, segment))
     })
 }

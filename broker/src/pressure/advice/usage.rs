@@ -76,9 +76,9 @@ pub(crate) struct DamagedRange {
     pub(crate) first_offset: i64,
     pub(crate) end_offset: i64,
     pub(crate) is_unrepairable: bool,
-    /// Whether the broker has room to split the segment after the range, if it has checked that.
+    /// Whether the broker has room to repair or drop the range, if it has checked that.
     #[serde(default)]
-    pub(crate) can_split: Option<bool>,
+    pub(crate) has_room: Option<bool>,
 }
 
 /// The oldest open transaction of a replica.

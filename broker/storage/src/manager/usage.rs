@@ -107,14 +107,17 @@ impl PartitionLog {
         .await
     }
 
-    /// Whether the directory has room to split a segment after its `damaged` offsets, as it must to drop them without
-    /// room for a copy.
+    /// Whether a repair of the `damaged` offsets would find room now, to copy their segment or else to split it.
     ///
     /// # Errors
     /// When its directory is offline or stalled.
-    pub async fn can_split_behind(&self, damaged: Range<Offset>) -> Result<bool, PartitionError> {
+    pub async fn has_room_to_repair(&self, damaged: Range<Offset>) -> Result<bool, PartitionError> {
         let directory = Arc::clone(&self.place().directory);
-        self.administer(move |log| log.can_split_behind(&damaged, directory.repair_budget())).await
+        self.administer(move |log| {
+            let budget = directory.repair_budget(log.inodes_to_begin_patch(&damaged));
+            log.has_room_to_repair(&damaged, directory.copy_bytes_max(), budget)
+        })
+        .await
     }
 
     /// The size of the batches that precede `offset` in its segment.

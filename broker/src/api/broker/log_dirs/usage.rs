@@ -208,7 +208,7 @@ async fn measure(
         first_offset: damage.offsets.start.0,
         end_offset: damage.offsets.end.0,
         is_unrepairable: damage.is_unrepairable,
-        can_split: None,
+        has_room: None,
     });
 
     let is_tiered = is_tiered(&broker.image(), &name.topic);

@@ -6,14 +6,36 @@
 //! damage begins.
 
 use std::io::IoSlice;
+use std::ops::Range;
+
+use wire::ids::Offset;
 
 use super::{COPY_BYTES, Patch, temporary_file};
 use crate::FileError;
 use crate::log::compaction::Split;
 use crate::log::read::segment_view::first_hole;
-use crate::log::{Log, io};
+use crate::log::{Log, SplitBudget, io};
 
 impl Log {
+    /// Whether the segment with the `damaged` offsets can be copied within `copy_bytes_max`, or else split behind them
+    /// within `budget`.
+    pub(crate) fn has_room_to_repair(
+        &self,
+        damaged: &Range<Offset>,
+        copy_bytes_max: u64,
+        budget: SplitBudget,
+    ) -> Result<bool, FileError> {
+        let Some((view, hole)) = first_hole(&self.shared, damaged)? else { return Ok(true) };
+        let moved_bytes = view.bounds.size_bytes.saturating_sub(hole.bytes.end);
+        if hole.bytes.is_empty() || view.bounds.size_bytes <= copy_bytes_max || moved_bytes == 0 {
+            return Ok(true);
+        }
+        if io::is_linked(&view.segment.log.path())? {
+            return Ok(false);
+        }
+        Ok(moved_bytes <= self.movable_bytes_from(&view.segment, hole.bytes.end, budget)?)
+    }
+
     /// Plans a segment split that leaves the damaged range at the end of its file; `None` if it is already there.
     pub(crate) fn plan_split_for(&self, patch: &Patch) -> Option<Split> {
         let has_tail = patch.hole.bytes.end < patch.old.bounds.size_bytes;

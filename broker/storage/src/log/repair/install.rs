@@ -18,7 +18,7 @@ use crate::log::segment::truncate::truncate_segment;
 use crate::log::segment::{Segment, swap};
 use crate::log::state::epoch_rebuild::EpochRuns;
 use crate::log::state::producers::Producers;
-use crate::log::{Log, io};
+use crate::log::{FILES_PER_SEGMENT, Log, io};
 
 impl Log {
     /// Starts a patch (a file of replacement batches) for the first unreadable range in `offsets`. If all of
@@ -42,6 +42,14 @@ impl Log {
             return self.clear_readable(offsets).map(|()| None);
         };
         self.new_patch(old, hole).map(Some)
+    }
+
+    /// The inodes that [`begin_patch`](Self::begin_patch) takes for `offsets`: the patch, the first list of damaged
+    /// ranges, and a new segment with its producer snapshot if it must roll.
+    pub(crate) fn inodes_to_begin_patch(&self, offsets: &Range<Offset>) -> u64 {
+        let must_roll = offsets.end > self.shared.read().active.base_offset;
+        let roll_inodes = if must_roll { FILES_PER_SEGMENT + 1 } else { 0 };
+        1 + u64::from(self.saved_damage.0.is_empty()) + roll_inodes
     }
 
     pub(super) fn new_patch(&self, old: SegmentView, hole: Hole) -> Result<Patch, FileError> {

@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl LogDirectory {
     /// The size of the largest segment that a repair can copy.
-    pub(super) fn copy_bytes_max(&self) -> u64 {
+    pub(crate) fn copy_bytes_max(&self) -> u64 {
         match self.state() {
             State::Online => self.refresh_space().map_or(0, |space| space.writable_bytes),
             _ => self.step_record_bytes(),

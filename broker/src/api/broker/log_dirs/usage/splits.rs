@@ -42,7 +42,7 @@ pub(super) async fn measure(
     if replica.compacts && is_for_advice && !replica.is_detached() {
         for damage in &mut replica.damage {
             let offsets = Offset(damage.first_offset)..Offset(damage.end_offset);
-            damage.can_split = log.can_split_behind(offsets).await.ok();
+            damage.has_room = log.has_room_to_repair(offsets).await.ok();
         }
     }
 }

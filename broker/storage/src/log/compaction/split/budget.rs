@@ -1,11 +1,8 @@
 //! The limits of a split, and how much of a log it can move within them.
 
-use std::ops::Range;
-
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::log::read::segment_view::first_hole;
 use crate::log::segment::Segment;
 use crate::log::segment::headers::HeaderIter;
 use crate::log::{FILES_PER_SEGMENT, Log};
@@ -54,7 +51,7 @@ impl Log {
     }
 
     /// The same, among the batches from the one at position `start`.
-    fn movable_bytes_from(
+    pub(in crate::log) fn movable_bytes_from(
         &self,
         segment: &Segment,
         start: u64,
@@ -94,17 +91,6 @@ impl Log {
             return Ok(true);
         }
         Ok(kept_bytes <= self.movable_bytes_from(segment, 0, budget)?)
-    }
-
-    /// Whether a split can move the batches that follow the `damaged` offsets in their segment.
-    pub(crate) fn can_split_behind(
-        &self,
-        damaged: &Range<Offset>,
-        budget: SplitBudget,
-    ) -> Result<bool, FileError> {
-        let Some((view, hole)) = first_hole(&self.shared, damaged)? else { return Ok(true) };
-        let moved_bytes = view.bounds.size_bytes.saturating_sub(hole.bytes.end);
-        Ok(moved_bytes <= self.movable_bytes_from(&view.segment, hole.bytes.end, budget)?)
     }
 }
 
