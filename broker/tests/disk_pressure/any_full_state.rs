@@ -93,6 +93,10 @@ async fn reach_full_state(random: &mut SmallRng, value_bytes: usize) -> (Cluster
     if random.random_bool(0.5) {
         cluster.configure((2, "t0"), "max.message.bytes", "1000").await;
     }
+    if random.random_bool(0.25) {
+        // Another program takes most of the reserve.
+        leave_free(disk(&cluster, 1), random.random_range(BALLAST_BYTES / 4..BALLAST_BYTES * 3 / 4));
+    }
     (cluster, topics)
 }
 
