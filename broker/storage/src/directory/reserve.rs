@@ -280,15 +280,7 @@ impl LogDirectory {
 
     /// The limits for the split in a planned repair, which first writes a few small files that take `inodes`.
     pub(crate) fn repair_budget(&self, inodes: u64) -> SplitBudget {
-        let mut budget = self.split_budget_after(0, 2 * INODES_MIN + inodes, PREPARATION_FILES);
-        // If another program has taken most of the reserve, all overhead comes out of the space for a step. The split
-        // stops once that has shrunk by the eighth that its new segments leave.
-        let levels = self.levels();
-        let step_bytes = levels.step_bytes(self.free_bytes(INODES_MIN));
-        if step_bytes < 2 * levels.share_bytes {
-            budget.overhead_bytes = budget.overhead_bytes.min(step_bytes / 8);
-        }
-        budget
+        self.split_budget_after(0, 2 * INODES_MIN + inodes, PREPARATION_FILES)
     }
 
     fn split_budget_after(&self, freed_inodes: u64, kept_inodes: u64, kept_blocks: u64) -> SplitBudget {

@@ -18,7 +18,8 @@ use crate::log::{Log, SplitBudget, io};
 
 impl Log {
     /// Whether the segment with the `damaged` offsets can be copied within `copy_bytes_max`, or else split behind them
-    /// within `budget`.
+    /// within `budget`. The split can still be refused, as that of a linked segment is. An advised drop that fails
+    /// loses no record, whereas the advice that would replace it is a trim.
     pub(crate) fn has_room_to_repair(
         &self,
         damaged: &Range<Offset>,
@@ -26,13 +27,10 @@ impl Log {
         budget: SplitBudget,
     ) -> Result<bool, FileError> {
         let Some((view, hole)) = first_hole(&self.shared, damaged)? else { return Ok(true) };
-        let moved_bytes = view.bounds.size_bytes.saturating_sub(hole.bytes.end);
-        if hole.bytes.is_empty() || view.bounds.size_bytes <= copy_bytes_max || moved_bytes == 0 {
+        if view.bounds.size_bytes <= copy_bytes_max {
             return Ok(true);
         }
-        if io::is_linked(&view.segment.log.path())? {
-            return Ok(false);
-        }
+        let moved_bytes = view.bounds.size_bytes.saturating_sub(hole.bytes.end);
         Ok(moved_bytes <= self.movable_bytes_from(&view.segment, hole.bytes.end, budget)?)
     }
 
