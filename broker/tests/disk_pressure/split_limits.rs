@@ -83,6 +83,18 @@ async fn long_a_segment_with_batches_above_a_step_is_not_trimmed_in_part() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
+async fn long_a_linked_segment_is_not_trimmed_in_part() {
+    let cluster = start_with_topic(&[("segment.bytes", "13700000")]).await;
+    produce(&cluster, 150, FITTING_BYTES).await;
+    let path = disk(&cluster, 1).path();
+    std::fs::hard_link(&segments(path, "t")[0], path.join("backup.log")).unwrap();
+    commit(&cluster, "group", "t", 60).await;
+    // Only the second segment, from offset 80 on, frees space.
+    assert!((81..150).contains(&lost_records(&follow_first_option(cluster).await)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn long_the_batches_of_another_segment_do_not_enlarge_a_trim() {
     let cluster = start_with_topic(&[("segment.bytes", "17100000")]).await;
     produce(&cluster, 100, FITTING_BYTES).await;

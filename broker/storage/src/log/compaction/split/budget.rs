@@ -5,7 +5,7 @@ use wire::ids::Offset;
 use crate::FileError;
 use crate::log::segment::Segment;
 use crate::log::segment::headers::HeaderIter;
-use crate::log::{FILES_PER_SEGMENT, Log};
+use crate::log::{FILES_PER_SEGMENT, Log, io};
 
 /// Where the offset index has fewer entries than this for the size of one new segment, batch headers are read.
 const ENTRIES_PER_PIECE_MIN: u64 = 16;
@@ -44,9 +44,13 @@ impl Log {
         self.shared.read().segments().skip(1).take_while(|next| next.base_offset <= offset).count() as u64
     }
 
-    /// The record bytes that a split can move from the end of the segment that has `offset`. It divides no batch.
+    /// The record bytes that a split can move from the end of the segment that has `offset`. It divides no batch,
+    /// and leaves a segment that has another hard link whole.
     pub(crate) fn movable_bytes(&self, offset: Offset, budget: SplitBudget) -> Result<u64, FileError> {
         let segment = self.shared.read().segment_at(offset).0;
+        if io::is_linked(&segment.log.path())? {
+            return Ok(0);
+        }
         self.movable_bytes_from(&segment, 0, budget)
     }
 
