@@ -27,6 +27,7 @@ mod real_filesystems;
 mod relocation;
 mod replicas;
 mod reserve;
+mod retries;
 mod slow_disk;
 mod staying_online;
 mod support;

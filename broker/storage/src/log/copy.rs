@@ -45,9 +45,8 @@ impl Log {
         self.sync_snapshot(offset)
     }
 
-    /// Copies the in-memory producer state of `source`, of which this log is a complete copy. Loading a snapshot
-    /// would not suffice: it records only each producer's last batch, so a retry of an earlier batch would not be
-    /// recognized as a duplicate.
+    /// Copies the in-memory producer state of `source`, of which this log is a complete copy. The copied
+    /// batches would not suffice: compaction may have removed one that its producer still retries.
     pub(crate) fn inherit_producers(&mut self, source: &Self) {
         // If the source's producer state was rebuilt while some of its records were unreadable, that state may be
         // wrong. Keep this log's own state in that case.

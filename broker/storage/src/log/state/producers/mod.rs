@@ -74,6 +74,13 @@ impl Producer {
         }
     }
 
+    fn remember(&mut self, batch: Written) {
+        if self.batches.len() == REMEMBERED_BATCHES {
+            self.batches.remove(0);
+        }
+        self.batches.push(batch);
+    }
+
     /// Finds the recently appended batch of which `header` is a retry.
     fn duplicate_of(&self, header: &BatchHeader) -> Option<Written> {
         let same = |batch: &&Written| {
@@ -308,19 +315,12 @@ impl Staged<'_> {
 
         producer.enter_epoch(header.producer_epoch);
         producer.last_timestamp_ms = header.max_timestamp_ms;
-        if producer.batches.len() == REMEMBERED_BATCHES {
-            producer.batches.remove(0);
-        }
-        producer.batches.push(Written {
+        producer.remember(Written {
             last_sequence: header.last_sequence(),
             last_offset: header.last_offset(),
             offset_delta: header.last_offset_delta,
             timestamp_ms: header.max_timestamp_ms,
         });
-        debug_assert!(
-            producer.batches.len() <= REMEMBERED_BATCHES,
-            "a producer's batches grow without bound"
-        );
         Ok(())
     }
 

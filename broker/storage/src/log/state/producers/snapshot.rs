@@ -1,9 +1,14 @@
 //! Producer state snapshots (`.snapshot`). Opening a log replays only the batches after the latest one.
+//!
+//! The format is Kafka's: a list of entries, each with a producer's state and one batch. Kafka writes only the last
+//! batch of each producer, and so refuses the retry of an earlier one after a restart. Here a producer has one entry
+//! for each batch that it may still retry, oldest first. Kafka loads such a file too, and keeps the last entry.
 
 use std::io::IoSlice;
 use std::path::Path;
 
 use bytes::{Buf as _, BufMut as _};
+use wire::batch::{NO_SEQUENCE, NO_TIMESTAMP};
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
 use super::{Producer, Producers, Written};
@@ -17,6 +22,13 @@ const PREFIX_BYTES: usize = 6;
 const COUNT_BYTES: usize = 4;
 const ENTRY_BYTES: usize = 46;
 const NO_OFFSET: i64 = -1;
+/// What the entry of a producer without a batch has in its place.
+const NO_BATCH: Written = Written {
+    last_sequence: NO_SEQUENCE,
+    last_offset: Offset(NO_OFFSET),
+    offset_delta: 0,
+    timestamp_ms: NO_TIMESTAMP,
+};
 
 impl Producers {
     /// Writes the state at `offset` without syncing. After a crash, a torn snapshot fails its CRC and an
@@ -42,23 +54,32 @@ impl Producers {
         Ok(io::read(&Kind::Snapshot.path(dir, offset))?.and_then(|content| Self::decode(&content)))
     }
 
+    fn entry_count(&self) -> usize {
+        self.0.values().map(|producer| producer.batches.len().max(1)).sum()
+    }
+
     pub(in crate::log) fn snapshot_bytes(&self) -> u64 {
-        (PREFIX_BYTES + COUNT_BYTES + self.0.len() * ENTRY_BYTES) as u64
+        (PREFIX_BYTES + COUNT_BYTES + self.entry_count() * ENTRY_BYTES) as u64
     }
 
     pub(in crate::log) fn encode(&self) -> Vec<u8> {
-        let mut entries = Vec::with_capacity(COUNT_BYTES + self.0.len() * ENTRY_BYTES);
-        entries.put_i32(self.0.len() as i32);
+        let count = self.entry_count();
+        let mut entries = Vec::with_capacity(COUNT_BYTES + count * ENTRY_BYTES);
+        entries.put_i32(count as i32);
         for (id, producer) in &self.0 {
-            let last = producer.batches.last();
-            entries.put_i64(id.0);
-            entries.put_i16(producer.epoch.0);
-            entries.put_i32(producer.last_sequence());
-            entries.put_i64(last.map_or(NO_OFFSET, |batch| batch.last_offset.0));
-            entries.put_i32(last.map_or(0, |batch| batch.offset_delta));
-            entries.put_i64(producer.last_timestamp_ms);
-            entries.put_i32(producer.coordinator_epoch);
-            entries.put_i64(producer.transaction_start.map_or(NO_OFFSET, |offset| offset.0));
+            let (last, earlier) = producer.batches.split_last().unwrap_or((&NO_BATCH, &[]));
+            // The last entry's timestamp decides when the producer expires, and may be that of a marker.
+            let last = Written { timestamp_ms: producer.last_timestamp_ms, ..*last };
+            for batch in earlier.iter().chain([&last]) {
+                entries.put_i64(id.0);
+                entries.put_i16(producer.epoch.0);
+                entries.put_i32(batch.last_sequence);
+                entries.put_i64(batch.last_offset.0);
+                entries.put_i32(batch.offset_delta);
+                entries.put_i64(batch.timestamp_ms);
+                entries.put_i32(producer.coordinator_epoch);
+                entries.put_i64(producer.transaction_start.map_or(NO_OFFSET, |offset| offset.0));
+            }
         }
         let mut content = Vec::with_capacity(PREFIX_BYTES + entries.len());
         content.put_i16(VERSION);
@@ -85,15 +106,14 @@ impl Producers {
             let coordinator_epoch = entries.try_get_i32().ok()?;
             let transaction_start = Offset(entries.try_get_i64().ok()?);
 
-            let written = Written { last_sequence, last_offset, offset_delta, timestamp_ms };
-            let producer = Producer {
-                epoch,
-                coordinator_epoch,
-                last_timestamp_ms: timestamp_ms,
-                transaction_start: (transaction_start.0 != NO_OFFSET).then_some(transaction_start),
-                batches: if last_offset.0 == NO_OFFSET { Vec::new() } else { vec![written] },
-            };
-            producers.0.insert(id, producer);
+            let producer = producers.0.entry(id).or_insert(const { Producer::new() });
+            producer.enter_epoch(epoch);
+            producer.coordinator_epoch = coordinator_epoch;
+            producer.last_timestamp_ms = timestamp_ms;
+            producer.transaction_start = (transaction_start.0 != NO_OFFSET).then_some(transaction_start);
+            if last_offset.0 != NO_OFFSET {
+                producer.remember(Written { last_sequence, last_offset, offset_delta, timestamp_ms });
+            }
         }
         Some(producers)
     }

@@ -136,3 +136,25 @@ fn a_snapshot_keeps_what_the_next_batch_is_checked_against() {
     std::fs::write(&path, damaged).unwrap();
     assert_eq!(Producers::load(dir.path(), Offset(6)).unwrap(), None);
 }
+
+#[test]
+fn a_snapshot_keeps_every_batch_that_can_be_retried_and_ends_with_the_entry_that_kafka_writes() {
+    const ENTRY_BYTES: usize = 46;
+    let mut producers = Producers::default();
+    let mut only_last = Producers::default();
+    for index in 0..7 {
+        let header = BatchHeader {
+            max_timestamp_ms: 1_000 - index,
+            ..batch(index * 2, 3, index as i32 * 2, 2, false)
+        };
+        add(&mut producers, &header, Origin::Client).unwrap();
+        only_last = Producers::default();
+        add(&mut only_last, &header, Origin::Client).unwrap();
+    }
+    let (content, kafkas) = (producers.encode(), only_last.encode());
+    assert_eq!(content.len() as u64, producers.snapshot_bytes());
+    assert_eq!(content.len(), kafkas.len() + 4 * ENTRY_BYTES);
+    assert_eq!(content.last_chunk::<ENTRY_BYTES>(), kafkas.last_chunk());
+    assert_eq!(Producers::decode(&content), Some(producers));
+    assert_eq!(Producers::decode(&kafkas), Some(only_last));
+}
