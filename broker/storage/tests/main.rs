@@ -8,6 +8,7 @@
 )]
 #![allow(clippy::disallowed_methods, reason = "tests write files of their own")]
 
+mod bad_sectors;
 mod charges;
 mod compaction;
 mod crashes;

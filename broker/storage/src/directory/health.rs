@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 use super::{DirectoryStatus, DirectoryUnavailable, Event, Inodes, LogDirectory, ReserveUse, State, sharing};
 use crate::FileError;
-use crate::log::io::{self, account};
+use crate::log::io::{self, Unreadable, account};
 use crate::space::Space;
 
 /// The kind of access that an operation needs.
@@ -35,9 +35,10 @@ impl Access {
 /// The number of attempts for an operation that fails with ENOSPC although the filesystem reports free space.
 const ATTEMPTS: usize = 3;
 
-/// Whether an error may indicate a full or failed disk. A deleted file or a lack of descriptors does not.
+/// Whether an error may indicate a full or failed disk. A deleted file, a lack of descriptors or an
+/// unreadable part of a file does not.
 pub(super) fn is_from_disk(error: &FileError) -> bool {
-    !io::is_not_found(error) && !io::lacks_descriptors(error)
+    !io::is_not_found(error) && !io::lacks_descriptors(error) && Unreadable::of(error).is_none()
 }
 
 /// Tells a full disk from a failed one.
@@ -102,20 +103,18 @@ impl LogDirectory {
                 Err(error) => error,
             };
 
-            if io::is_not_found(&error) {
-                // The file was deleted externally. That is not a disk failure, so fail only this operation and leave
-                // the directory's state unchanged. The file watcher finds any other missing files.
-                let path = error.path.clone();
-                let state = State::Detached;
-                let reason = error.to_string().into();
-                return Err(DirectoryUnavailable { path, state, reason });
-            }
-            if io::lacks_descriptors(&error) {
-                tracing::warn!(%error, "too many files are open: raise the limit of this process (LimitNOFILE)");
-                let path = error.path.clone();
-                let state = self.state();
-                let reason = error.to_string().into();
-                return Err(DirectoryUnavailable { path, state, reason });
+            if !is_from_disk(&error) {
+                // Only this operation fails. The file watcher finds any other missing files, and the next reader that
+                // verifies unreadable records lists them as damaged.
+                if io::lacks_descriptors(&error) {
+                    tracing::warn!(%error, "too many files are open: raise the limit of this process (LimitNOFILE)");
+                }
+                let state = if io::is_not_found(&error) { State::Detached } else { self.state() };
+                return Err(DirectoryUnavailable {
+                    reason: error.to_string().into(),
+                    path: error.path,
+                    state,
+                });
             }
 
             self.handle_error(&error);

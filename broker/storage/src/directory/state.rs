@@ -21,7 +21,7 @@ pub enum State {
     /// The filesystem is full, so produce requests are rejected. Reads, deletion and retention continue. Compaction
     /// and coordinator writes also continue, as long as the reserved space lasts.
     Saturated = 1,
-    /// An I/O error other than a lack of space occurred. No further I/O is done.
+    /// An I/O error occurred that is neither a lack of space nor confined to a part of a file. No further I/O is done.
     Offline = 2,
     /// The directory was deleted or replaced, or its filesystem was unmounted. Its logs are not read or written until
     /// it is restored.

@@ -23,12 +23,14 @@ use crate::simulation::{self, Change};
 use crate::space::Space;
 use account::{Allocation, BLOCK_BYTES, in_blocks};
 use cached_appends::CachedAppends;
+pub(crate) use unreadable::Unreadable;
 
 pub(crate) mod account;
 mod cached_appends;
 mod open_watch;
 pub(super) mod page_cache;
 mod sharing;
+pub(super) mod unreadable;
 
 #[cfg(test)]
 pub(crate) mod fault;
@@ -206,7 +208,7 @@ impl DiskFile {
             match read {
                 Ok(0) => break,
                 Ok(_) => {}
-                Err(errno) => return Err(self.error("read", errno)),
+                Err(errno) => return Err(self.read_error("read", errno)),
             }
         }
         content.truncate(max_bytes);
@@ -472,7 +474,8 @@ pub(crate) fn sync_filesystem(path: &Path) {
     }
 }
 
-/// A small file's content; `None` when there is no such file.
+/// A small file's content; `None` when there is no such file. It ends before an unreadable page, so that the caller
+/// handles the file like a truncated one.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
     let file = match DiskFile::open_read_only(path.to_owned()) {
         Ok(file) => file,
@@ -480,7 +483,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
         Err(error) => return Err(error),
     };
     let size_bytes = file.size_bytes()? as usize;
-    file.read_at(0, size_bytes).map(Some)
+    file.read_readable(0, size_bytes).map(Some)
 }
 
 /// Creates a file with `content`, and removes it again on failure.

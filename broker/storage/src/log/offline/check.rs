@@ -227,14 +227,17 @@ impl PartitionCheck<'_> {
     fn hole(&mut self, file: &DiskFile, mut hole: Hole, is_final: bool) -> Result<bool, FileError> {
         let position = hole.bytes.start;
         let note = |reason| Finding { position: Some(position), ..Finding::new(file.path().into(), reason) };
-        let content = file.read_at(position, LEGACY_BYTES_MAX.min((hole.bytes.end - position) as usize))?;
+        let content =
+            file.read_readable(position, LEGACY_BYTES_MAX.min((hole.bytes.end - position) as usize))?;
         if legacy::is_legacy(&content) && legacy::take_batch(&mut content.into(), LEGACY_BYTES_MAX).is_ok() {
             self.report.notes.push(note("not checked: messages in a format from before Kafka 0.11"));
             return Ok(true);
         }
 
         if is_final {
-            hole.offsets.end = self.evidence.damaged_end(file, &hole)?.unwrap_or(hole.offsets.start);
+            // Recovery takes no unreadable bytes for a torn tail, so they count as one record at least.
+            let least = hole.offsets.start.plus(matches!(hole.fault, Fault::Unreadable(_)).into());
+            hole.offsets.end = self.evidence.damaged_end(file, &hole)?.unwrap_or(least);
         }
         if hole.offsets.end > hole.offsets.start.max(self.last_stop.offsets.start) {
             let is_orphaned = self.listing.orphans(self.dir)?.contains(&hole.offsets.start);

@@ -347,13 +347,12 @@ impl Opening<'_> {
 
         let gaps_until = self.gaps_until.max(last_stop.offsets.first_dirty);
         let damage = &mut self.damage;
-        let may_have_lost_power = purpose == Purpose::Replica && !last_stop.clean;
         let mut recovery = Recovery {
             dir,
             config,
             snapshots,
             purpose,
-            may_have_lost_power,
+            is_clean: last_stop.clean,
             evidence,
             high_watermark: last_stop.offsets.high_watermark,
             gaps_until,

@@ -43,7 +43,8 @@ pub(crate) struct Recovery<'a> {
     pub(crate) config: &'a LogConfig,
     pub(crate) snapshots: &'a BTreeSet<Offset>,
     pub(crate) purpose: Purpose,
-    pub(crate) may_have_lost_power: bool,
+    /// Whether the log was closed, so that it has no record beyond its recovery point.
+    pub(crate) is_clean: bool,
     pub(crate) evidence: EndEvidence,
     /// The high watermark in the checkpoint.
     pub(crate) high_watermark: Offset,
@@ -189,6 +190,19 @@ impl Recovery<'_> {
         mut hole: Hole,
     ) -> Result<bool, OpenError> {
         let file = &*segment.log.get()?;
+        if let Fault::Unreadable(unreadable) = hole.fault {
+            // Such bytes are never cut or taken for a lost write, because they may be records that can be read later.
+            if later.is_empty() && hole.bytes.end == segment.size_bytes() {
+                // Without its end offset the log stays closed, since it would give the same offsets to new records.
+                let end = if self.is_clean { self.evidence.lost_end(hole.offsets.start, true) } else { None };
+                hole.offsets.end =
+                    end.ok_or_else(|| unreadable.in_file("read the last records of", file.path()))?;
+            }
+            if !hole.offsets.is_empty() {
+                self.damage.add(Damage::new(segment.log.path(), &hole).tainting());
+            }
+            return Ok(false);
+        }
         refuse_legacy(file, &hole)?;
         match self.diagnose(segment, later, &hole)? {
             Diagnosis::Harmless => Ok(false),
@@ -229,7 +243,8 @@ impl Recovery<'_> {
     fn is_power_loss(&self, file: &DiskFile, hole: &Hole) -> Result<bool, FileError> {
         let was_unsynced = hole.offsets.start >= self.evidence.synced.max(self.gaps_until)
             && self.damage.find(&hole.offsets).is_none_or(Damage::was_unsynced);
-        Ok(self.may_have_lost_power && was_unsynced && is_lost_write(file, hole)?)
+        let may_have_lost_power = self.purpose == Purpose::Replica && !self.is_clean;
+        Ok(may_have_lost_power && was_unsynced && is_lost_write(file, hole)?)
     }
 
     fn diagnose(
@@ -285,7 +300,8 @@ impl Recovery<'_> {
 fn refuse_legacy(file: &DiskFile, hole: &Hole) -> Result<(), OpenError> {
     let position = hole.bytes.start;
     if let Fault::Batch(BatchError::Magic(magic)) = hole.fault
-        && legacy::take_batch(&mut file.read_at(position, LEGACY_BYTES_MAX)?.into(), LEGACY_BYTES_MAX).is_ok()
+        && legacy::take_batch(&mut file.read_readable(position, LEGACY_BYTES_MAX)?.into(), LEGACY_BYTES_MAX)
+            .is_ok()
     {
         return Err(OpenError::damaged(
             file.path(),

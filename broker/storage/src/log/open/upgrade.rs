@@ -46,7 +46,7 @@ pub(in crate::log) fn upgrade(
 
 /// Whether a file begins with a valid legacy message.
 fn is_old(file: &DiskFile) -> Result<bool, FileError> {
-    Ok(legacy::is_legacy(&file.read_at(0, HEADER_BYTES)?)
+    Ok(legacy::is_legacy(&file.read_readable(0, HEADER_BYTES)?)
         && legacy::take_batch(&mut file.read_at(0, MESSAGE_BYTES_MAX)?.into(), INFLATED_BYTES_MAX).is_ok())
 }
 

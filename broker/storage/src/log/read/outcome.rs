@@ -197,7 +197,7 @@ fn examine(
 /// corrupt one, so two fields must agree on the answer.
 fn read_remains(file: &DiskFile, hole: &Hole) -> Result<Remains, FileError> {
     let size_bytes = (hole.bytes.end - hole.bytes.start) as usize;
-    let content = file.read_at(hole.bytes.start, size_bytes.min(MARKER_BYTES_MAX.max(HEADER_BYTES)))?;
+    let content = file.read_readable(hole.bytes.start, size_bytes.min(MARKER_BYTES_MAX.max(HEADER_BYTES)))?;
     let Ok(header) = BatchHeader::parse(&content) else { return Ok(Remains::Unreadable) };
     if header.size_bytes() != size_bytes {
         return Ok(Remains::Unreadable);

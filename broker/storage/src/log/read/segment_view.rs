@@ -103,7 +103,7 @@ impl SegmentView {
 
     /// Adds the unreadable range `hole` to the log's list of damaged ranges, unless none of the log's records were
     /// lost in it.
-    fn report(&self, shared: &Shared, hole: &Hole) -> Result<Option<Damage>, FileError> {
+    pub(crate) fn report(&self, shared: &Shared, hole: &Hole) -> Result<Option<Damage>, FileError> {
         let (is_known, is_current, start_offset) = {
             let view = shared.read();
             (view.damage.find(&hole.offsets).is_some(), self.is_current(&view), view.start_offset)

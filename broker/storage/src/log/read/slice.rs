@@ -11,7 +11,7 @@ use wire::ids::Offset;
 use super::segment_view::SegmentView;
 use super::verified_reads::Read;
 use crate::FileError;
-use crate::log::io::DiskFile;
+use crate::log::io::{DiskFile, unreadable};
 use crate::log::segment::Segment;
 use crate::log::segment::descriptors::Awaited;
 
@@ -140,8 +140,8 @@ impl Slice {
                 // If this call sent some bytes before the error, return their count instead of failing, or the caller
                 // would send them again. If the error persists, the next call reports it.
                 Err(_) if at > self.position + sent as u64 => break,
-                Err(errno @ (Errno::IO | Errno::STALE)) => {
-                    return Err(file.error("send from", errno));
+                Err(errno) if errno == Errno::STALE || unreadable::ERRORS.contains(&errno) => {
+                    return Err(file.read_error("send from", errno));
                 }
                 Err(errno) => return Ok(Err(SendError::Socket(errno.into()))),
             }

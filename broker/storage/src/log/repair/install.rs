@@ -71,6 +71,7 @@ impl Log {
             is_source_confirmed: false,
             has_dropped: false,
             has_transactional_batch: false,
+            has_copied_unreadable: false,
             repairs: true,
             indexer: None,
             replay: None,

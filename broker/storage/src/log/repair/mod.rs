@@ -30,7 +30,7 @@ use super::names::Kind;
 use super::read::segment_view::SegmentView;
 use super::read::view::{Shared, View};
 use super::read::{aborted, outcome};
-use super::segment::batches::{BatchIter, Bounds, Hole};
+use super::segment::batches::{BatchIter, Bounds, Entry, Hole};
 use super::segment::indexer::Indexer;
 use super::segment::records::INFLATED_BYTES_MAX;
 use super::segment::tail::fits_index;
@@ -74,6 +74,8 @@ pub(crate) struct Patch {
     /// Whether the patch gives up on some damaged records instead of restoring them.
     has_dropped: bool,
     has_transactional_batch: bool,
+    /// Whether the new file has zeros in the place of bytes that the disk did not return.
+    has_copied_unreadable: bool,
     /// False if the patch only rewrites a segment, and leaves its damaged ranges as they are.
     repairs: bool,
     /// The index entries of the new segment file. They are set once the file is complete and synced.
@@ -456,15 +458,33 @@ impl Patch {
         self.copy(suffix, self.position)?;
         self.file.sync()?;
         let bounds = Bounds::new(self.base_offset, Some(self.old.bounds.offsets.end), size_bytes);
+        if self.has_copied_unreadable {
+            self.report_holes(&bounds)?;
+        }
         self.indexer = Some(Indexer::of(&self.file, &bounds, &self.config)?);
         self.replay_log()
     }
 
-    fn copy(&self, from: Range<u64>, to: u64) -> Result<(), FileError> {
+    /// Copies bytes of the old segment. Unreadable ones become zeros, which a later patch replaces.
+    fn copy(&mut self, from: Range<u64>, to: u64) -> Result<(), FileError> {
         let old = self.old.segment.log.get()?;
         for position in from.clone().step_by(COPY_BYTES) {
-            let piece = old.read_at(position, COPY_BYTES.min((from.end - position) as usize))?;
+            let (piece, has_zeros) =
+                old.read_or_zeros(position..from.end.min(position + COPY_BYTES as u64))?;
+            self.has_copied_unreadable |= has_zeros;
             self.file.write_at(&mut [IoSlice::new(&piece)], to + (position - from.start))?;
+        }
+        Ok(())
+    }
+
+    /// Lists the new file's own damaged ranges, which no reader may have met in the old one.
+    fn report_holes(&self, bounds: &Bounds) -> Result<(), FileError> {
+        for entry in BatchIter::new(&self.file, bounds) {
+            if let Entry::Hole(hole) = entry?
+                && !hole.bytes.is_empty()
+            {
+                self.old.report(&self.shared, &hole)?;
+            }
         }
         Ok(())
     }

@@ -156,7 +156,8 @@ impl Log {
             let mut written = 0;
             for segment in &segments {
                 for position in (std::mem::take(&mut from)..segment.size_bytes()).step_by(COPY_BYTES) {
-                    let piece = segment.log.with(|file| file.read_at(position, COPY_BYTES))?;
+                    let bytes = position..segment.size_bytes().min(position + COPY_BYTES as u64);
+                    let (piece, _) = segment.log.with(|file| file.read_or_zeros(bytes))?;
                     aside.write_at(&mut [IoSlice::new(&piece)], written)?;
                     written += piece.len() as u64;
                 }

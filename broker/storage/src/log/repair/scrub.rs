@@ -46,8 +46,10 @@ impl LogReader {
         let segment = &view.segment;
         let is_closed = !Arc::ptr_eq(segment, &self.0.read().active);
 
-        let offsets = segment.offsets.all()?;
-        let mut check = IndexCheck::new(segment.base_offset, &offsets, segment.times.all()?);
+        let entry_count = segment.offsets.len()? as usize + segment.times.len()? as usize;
+        let (offsets, times) = (segment.offsets.all()?, segment.times.all()?);
+        let are_indexes_readable = offsets.len() + times.len() >= entry_count;
+        let mut check = IndexCheck::new(segment.base_offset, &offsets, times);
         let mut indexer = Indexer::new(segment.base_offset, config, 0);
         let state = aborted::derive(&self.0, &view, None, |verified| {
             // Stop if the segment has left the log, since holding its file open would pin the disk space.
@@ -62,7 +64,9 @@ impl LogReader {
 
         // A healthy offset index can have fewer entries than the one just rebuilt, because broker restarts change
         // which batches get an entry. Treat the index on disk as truncated only if it is more than a quarter shorter.
-        let is_wrong = !check.wrong(is_closed).is_empty() || offsets.len() < indexer.entries() * 3 / 4;
+        let is_wrong = !are_indexes_readable
+            || !check.wrong(is_closed).is_empty()
+            || offsets.len() < indexer.entries() * 3 / 4;
         let producers = state.map(|state| state.producers);
         Ok(Some(Scrubbed { indexer: is_wrong.then_some(indexer), producers, repair_count, view }))
     }

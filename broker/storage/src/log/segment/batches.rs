@@ -1,5 +1,5 @@
-//! Iterates over the batches of a segment file and verifies each one. Iteration continues past damaged bytes, so that
-//! the intact batches after them stay readable.
+//! Iterates over the batches of a segment file and verifies each one. Iteration continues past damaged or
+//! unreadable bytes, so that the intact batches after them stay readable.
 //!
 //! The CRC does not cover a batch's base offset, length and leader epoch. A wrong length fails the CRC, and
 //! the other two are checked against the neighbouring batches.
@@ -13,7 +13,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::read_buffer::ReadBuffer;
 use crate::FileError;
 use crate::log::epochs::Epochs;
-use crate::log::io::DiskFile;
+use crate::log::io::{DiskFile, Unreadable};
 
 pub(crate) const MAGIC_AT: usize = 16;
 pub(crate) const MAGIC: u8 = 2;
@@ -31,6 +31,9 @@ pub(crate) enum Fault {
     Offset(Offset),
     #[error("leader epoch {0} does not fit the neighbouring batches")]
     Epoch(LeaderEpoch),
+    /// The disk does not return some of the bytes. They may be intact, and readable again later.
+    #[error("the disk cannot read them: {0}")]
+    Unreadable(Unreadable),
     /// The file ends before the segment's last offset. In a compacted log, this does not necessarily mean data loss.
     #[error("a segment file is missing or truncated")]
     Missing,
@@ -189,7 +192,9 @@ impl<'a> BatchIter<'a> {
         loop {
             let chunk = self.window.get(from, SEARCH_BYTES + HEADER_BYTES - 1)?;
             if chunk.len() < HEADER_BYTES {
-                return Ok(None);
+                let Some((unreadable, _)) = self.window.next_unreadable(from) else { return Ok(None) };
+                from = unreadable.end;
+                continue;
             }
             for (position, bytes) in (from..).zip(chunk.windows(HEADER_BYTES)) {
                 if bytes.get(MAGIC_AT) == Some(&MAGIC)
@@ -202,7 +207,7 @@ impl<'a> BatchIter<'a> {
                     return Ok(Some((position, header.base_offset)));
                 }
             }
-            from += SEARCH_BYTES as u64;
+            from += (chunk.len() - HEADER_BYTES + 1) as u64;
         }
     }
 
@@ -230,6 +235,10 @@ impl<'a> BatchIter<'a> {
             (Fault::Missing, end)
         } else {
             return Ok(None);
+        };
+        let fault = match self.window.next_unreadable(self.position) {
+            Some((bytes, unreadable)) if bytes.start < position => Fault::Unreadable(*unreadable),
+            _ => fault,
         };
         let hole = Hole { bytes: self.position..position, offsets: self.next_offset..offset, fault };
         self.jump(position, offset);

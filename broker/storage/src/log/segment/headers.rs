@@ -21,7 +21,7 @@ impl LocatedHeader {
 
 const WINDOW_BYTES: usize = 4096;
 
-/// Iterates over the headers of complete batches, up to `end` or the first invalid header.
+/// Iterates over the headers of complete batches, up to `end` or the first invalid or unreadable header.
 #[derive(Debug)]
 pub(crate) struct HeaderIter<'a> {
     file: &'a DiskFile,
@@ -42,7 +42,7 @@ impl<'a> HeaderIter<'a> {
         let mut bytes = self.window.get(from..).unwrap_or_default();
         if bytes.len() < HEADER_BYTES {
             let max_bytes = (self.end - self.position).min(WINDOW_BYTES as u64);
-            self.window = self.file.read_at(self.position, max_bytes as usize)?;
+            self.window = self.file.read_readable(self.position, max_bytes as usize)?;
             self.window_position = self.position;
             bytes = &self.window;
         }

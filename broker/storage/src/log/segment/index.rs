@@ -332,7 +332,7 @@ impl<E: Entry> Index<E> {
             let content = self.read_raw(from, (high - from).min(window))?;
             let count = (content.len() / E::SIZE_BYTES) as u32;
             let passed = partition_point(&content, count, &before);
-            if count == 0 || (passed > 0 && passed < count) {
+            if passed > 0 && passed < count {
                 return Ok(from + passed);
             }
             if passed == 0 {
@@ -354,7 +354,7 @@ impl<E: Entry> Index<E> {
             return Ok(Vec::new());
         }
         let position = u64::from(from) * E::SIZE_BYTES as u64;
-        self.file.with(|file| file.read_at(position, count as usize * E::SIZE_BYTES))
+        self.file.with(|file| file.read_readable(position, count as usize * E::SIZE_BYTES))
     }
 
     pub(crate) fn hold_open(&self) -> Result<(), FileError> {

@@ -182,7 +182,7 @@ impl TransactionIndex {
 
     fn content(&self) -> Result<Vec<u8>, FileError> {
         match self.get() {
-            Ok(Some(file)) => file.read_at(0, file.size_bytes()? as usize),
+            Ok(Some(file)) => file.read_readable(0, file.size_bytes()? as usize),
             Err(error) if !io::is_not_found(&error) => Err(error),
             _ => Ok(Vec::new()),
         }

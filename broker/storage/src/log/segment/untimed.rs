@@ -35,7 +35,7 @@ impl Segment {
 fn is_young(file: &DiskFile, found: LocatedHeader, is_old: impl Fn(i64) -> bool) -> Result<bool, FileError> {
     let batch = Batch {
         header: found.header,
-        bytes: file.read_at(found.position, found.header.size_bytes())?.into(),
+        bytes: file.read_readable(found.position, found.header.size_bytes())?.into(),
     };
     let mut is_young = false;
     let walked = batch.walk_records(INFLATED_BYTES_MAX, |record| {

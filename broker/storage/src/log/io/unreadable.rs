@@ -1,0 +1,133 @@
+//! Tells a part of a file that cannot be read from a disk that has failed, and reads around that part.
+//!
+//! A bad sector fails the reads of a few pages, and so does a block with a wrong checksum on Btrfs or ZFS. The error
+//! is the same as that of a dead disk, so the disk is asked: if it still returns the log directory's
+//! `meta.properties`, the error belongs to the bytes that were read.
+
+use std::fs::File;
+use std::ops::Range;
+use std::path::Path;
+
+use rustix::fs::{Advice, fadvise};
+use rustix::io::Errno;
+
+use super::DiskFile;
+use crate::FileError;
+
+/// The smallest unit in which the page cache reads, and so fails.
+const PAGE_BYTES: u64 = 4096;
+
+/// The errors with which filesystems and the block layer report bytes that they cannot return.
+pub(crate) const ERRORS: [Errno; 6] =
+    [Errno::IO, Errno::UCLEAN, Errno::BADMSG, Errno::NODATA, Errno::ILSEQ, Errno::REMOTEIO];
+
+/// The error of a read on a disk that otherwise works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Unreadable(Errno);
+
+impl Unreadable {
+    /// The cause of `error`, if it says nothing about the rest of the disk.
+    pub(crate) fn of(error: &FileError) -> Option<Self> {
+        error.source.get_ref()?.downcast_ref().copied()
+    }
+
+    pub(crate) fn in_file(self, operation: &'static str, path: &Path) -> FileError {
+        FileError::of(operation, path)(std::io::Error::new(std::io::ErrorKind::InvalidData, self))
+    }
+}
+
+/// Whether the disk itself returns another file than `file`, which is in a log directory or in one of its logs.
+fn is_disk_readable(file: &Path) -> bool {
+    let probes = file.ancestors().skip(1).take(2).map(|directory| directory.join("meta.properties"));
+    let Some(probe) = probes.take_while(|probe| probe != file).find_map(|probe| File::open(probe).ok())
+    else {
+        return false;
+    };
+    fadvise(&probe, 0, None, Advice::DontNeed).is_ok()
+        && rustix::io::retry_on_intr(|| rustix::io::pread(&probe, &mut [0], 0)).is_ok_and(|read| read > 0)
+}
+
+const fn next_page(position: u64) -> u64 {
+    (position / PAGE_BYTES + 1) * PAGE_BYTES
+}
+
+impl DiskFile {
+    /// The error for a failed read, which is [`Unreadable`] unless the disk has failed.
+    pub(crate) fn read_error(&self, operation: &'static str, errno: Errno) -> FileError {
+        if ERRORS.contains(&errno) && is_disk_readable(&self.path) {
+            Unreadable(errno).in_file(operation, &self.path)
+        } else {
+            self.error(operation, errno)
+        }
+    }
+
+    /// Like [`read_at`](Self::read_at), but ends before the first unreadable page.
+    pub(crate) fn read_readable(&self, position: u64, max_bytes: usize) -> Result<Vec<u8>, FileError> {
+        self.read_until_unreadable(position, max_bytes).map(|(content, _)| content)
+    }
+
+    /// The same, with the error of that page.
+    pub(crate) fn read_until_unreadable(
+        &self,
+        position: u64,
+        max_bytes: usize,
+    ) -> Result<(Vec<u8>, Option<Unreadable>), FileError> {
+        if let Ok(content) = self.try_read(position, max_bytes)? {
+            return Ok((content, None));
+        }
+        let end = position + max_bytes as u64;
+        let mut content = Vec::new();
+        loop {
+            let at = position + content.len() as u64;
+            match self.try_read(at, (next_page(at).min(end) - at) as usize)? {
+                Ok(page) if page.is_empty() => return Ok((content, None)),
+                Ok(page) => content.extend(page),
+                Err(unreadable) => return Ok((content, Some(unreadable))),
+            }
+        }
+    }
+
+    /// Like [`read_at`](Self::read_at), with zeros in the place of unreadable pages. Also returns whether there were
+    /// any. `bytes` must lie within the file.
+    pub(crate) fn read_or_zeros(&self, bytes: Range<u64>) -> Result<(Vec<u8>, bool), FileError> {
+        let mut content = Vec::new();
+        let mut has_zeros = false;
+        loop {
+            let at = bytes.start + content.len() as u64;
+            let (piece, unreadable) = self.read_until_unreadable(at, (bytes.end - at) as usize)?;
+            content.extend(piece);
+            if unreadable.is_none() {
+                return Ok((content, has_zeros));
+            }
+            let resumed = self.unreadable_end(bytes.start + content.len() as u64, bytes.end)?;
+            content.resize((resumed - bytes.start) as usize, 0);
+            has_zeros = true;
+        }
+    }
+
+    /// The position of a readable page that follows the unreadable one at `position`, or else `end`. A disk can take
+    /// seconds for each read that fails, so a long run of such pages is crossed in growing steps.
+    pub(crate) fn unreadable_end(&self, position: u64, end: u64) -> Result<u64, FileError> {
+        let is_readable = |page: u64| self.try_read(page * PAGE_BYTES, 1).map(|read| read.is_ok());
+        let (mut bad, mut good) = (position / PAGE_BYTES, end.div_ceil(PAGE_BYTES));
+        let mut step = 1;
+        while bad + 1 < good {
+            let page = (bad + step).min(bad.midpoint(good));
+            if is_readable(page)? {
+                good = page;
+            } else {
+                (bad, step) = (page, step * 2);
+            }
+        }
+        Ok((good * PAGE_BYTES).min(end))
+    }
+
+    /// Separates a failed disk (outer) from an unreadable page (inner).
+    fn try_read(&self, position: u64, max_bytes: usize) -> Result<Result<Vec<u8>, Unreadable>, FileError> {
+        match self.read_at(position, max_bytes) {
+            Ok(content) => Ok(Ok(content)),
+            Err(error) => Unreadable::of(&error).map(Err).ok_or(error),
+        }
+    }
+}
