@@ -111,6 +111,11 @@ impl Space {
         self.kind == other.kind && [BTRFS_SUPER_MAGIC, ZFS_SUPER_MAGIC].contains(&self.kind)
     }
 
+    /// Whether overwriting a file takes new blocks.
+    pub(crate) fn copies_on_write(&self) -> bool {
+        [BTRFS_SUPER_MAGIC, ZFS_SUPER_MAGIC].contains(&self.kind)
+    }
+
     /// Whether a snapshot or a reflink can share a file's blocks, and the filesystem reports that.
     pub(crate) fn reports_shared_extents(&self) -> bool {
         [BTRFS_SUPER_MAGIC, XFS_SUPER_MAGIC].contains(&self.kind)

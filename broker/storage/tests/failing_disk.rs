@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::support::*;
 use quotafs::QuotaDir;
-use quotafs::fault::{Effect, ErrorNumber, Operation, Rule};
+use quotafs::durability::Survives;
+use quotafs::fault::{Aftermath, Effect, ErrorNumber, Operation, Rule};
 use rustix::io::Errno;
 use storage::{LogConfig, PartitionError, State, StorageConfig};
 
@@ -36,6 +37,36 @@ async fn a_failed_sync_is_never_tried_again() {
     let log = manager.get(log.topic_partition()).unwrap();
     assert_eq!(numbers(&log).await, [1]);
     manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn what_a_start_after_a_failed_sync_serves_is_durable_also_on_a_full_disk() {
+    for is_full in [false, true] {
+        let disk = QuotaDir::builder().quota(64 * MIB).power_loss().build().unwrap();
+        let manager = start(&[disk.path()]).await;
+        let log = create(&manager, "topic", LogConfig::default()).await;
+        for number in 0..10 {
+            append(&log, number, 10_000).await.unwrap();
+        }
+        if is_full {
+            leave_free(&disk, 0);
+            append(&log, 10, 10_000).await.unwrap_err();
+        }
+        disk.faults().add(Rule::new("failure", Effect::FailedSync(Aftermath::Clean)).at("*/*.log")).unwrap();
+        log.flush().await.unwrap_err();
+        manager.stop(None).await;
+        disk.faults().clear();
+
+        for _ in 0..2 {
+            let manager = start(&[disk.path()]).await;
+            assert_eq!(numbers(&manager.get(log.topic_partition()).unwrap()).await, Vec::from_iter(0..10));
+            // Nothing that the stop writes reaches the disk.
+            disk.faults().add(Rule::new("off", Effect::ReadOnly)).unwrap();
+            disk.crash(Survives::Nothing).unwrap();
+            manager.stop(None).await;
+            disk.faults().clear();
+        }
+    }
 }
 
 #[tokio::test]

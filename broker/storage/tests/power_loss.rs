@@ -36,6 +36,8 @@ enum Step {
     AppendLacking(Lack),
     Roll,
     Flush,
+    /// A sync of the records fails and leaves their pages clean, and the process is started again.
+    FailedFlush,
     Truncate {
         back: i64,
     },
@@ -55,6 +57,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => prop::sample::select(&LACKS).prop_map(Step::AppendLacking),
         1 => Just(Step::Roll),
         2 => Just(Step::Flush),
+        1 => Just(Step::FailedFlush),
         1 => (1_i64..6).prop_map(|back| Step::Truncate { back }),
         1 => Just(Step::Checkpoint),
         1 => Just(Step::Restart),
@@ -127,6 +130,14 @@ impl Run {
                     self.cut_off.clear();
                     self.must_keep_id = true;
                 }
+            }
+            Step::FailedFlush => {
+                let failure = Rule::new("failure", Effect::FailedSync(Aftermath::Clean));
+                self.disk.faults().add(failure.at("topic-0/*.{log,snapshot}")).unwrap();
+                let has_new = log.reader().offsets().recovery_point < log.reader().end_offset();
+                assert_eq!(log.flush().is_err(), has_new);
+                self.disk.faults().clear();
+                self.step(Step::Restart);
             }
             Step::Truncate { back } => {
                 let end = self.written.len().saturating_sub(back as usize);
@@ -317,6 +328,17 @@ fn a_topic_id_is_written_again_after_a_failed_sync() {
         run.append(1);
         run.disk.crash(Survives::Nothing).unwrap();
         assert!(run.has_topic_id(), "{aftermath:?}");
+    }
+}
+
+#[test]
+fn records_whose_sync_has_failed_are_written_again_by_recovery() {
+    let append = || Step::Append { value_bytes: 9000 };
+    for first in [vec![], vec![append(), Step::Flush, Step::Checkpoint]] {
+        let mut run = Run::new();
+        let rest = [append(), append(), Step::Roll, append(), Step::FailedFlush, append(), Step::Flush];
+        first.into_iter().chain(rest).for_each(|step| run.step(step));
+        run.lose_power(Survives::Nothing);
     }
 }
 

@@ -11,6 +11,7 @@ use wire::ids::{BrokerEpoch, TopicPartition};
 
 use super::delete::remove_dir;
 use super::directory_kind::{Content, DirectoryKind};
+use super::parallel;
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, checkpoint, clean_stop};
 
@@ -145,40 +146,41 @@ fn dirs(path: &Path) -> Result<Vec<PathBuf>, FileError> {
 }
 
 fn open_all(found: Vec<Unopened>, loaded: Loaded, defaults: &LogConfig, threads: usize) -> Loaded {
-    let next = AtomicUsize::new(0);
     let loaded = Mutex::new((loaded, Instant::now()));
-    let work = || {
-        while let Some(unopened) = found.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let log = unopened.open(defaults);
-            let mut guard = loaded.lock();
-            let (loaded, last_report) = &mut *guard;
-            // A log that ends before its recovery point may have lost records. Forget the previous broker epoch, so
-            // that the controller treats this restart as unclean (KIP-966).
-            if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
-                tracing::warn!(partition = %unopened.partition, "the log ends before its checkpointed recovery point");
-                loaded.broker_epoch = None;
-            }
-            match log {
-                None => loaded.unopened.push(unopened.clone()),
-                Some(log) => loaded.logs.push(log),
-            }
-            if last_report.elapsed() > PROGRESS {
-                *last_report = Instant::now();
-                let path = unopened.directory.path.display();
-                tracing::info!(%path, opened = loaded.logs.len(), count = found.len(), "opening the directory's logs");
-            }
+    parallel::for_each(&found, threads, |unopened| {
+        let log = unopened.open(defaults);
+        let mut guard = loaded.lock();
+        let (loaded, last_report) = &mut *guard;
+        // A log that ends before its recovery point may have lost records. Forget the previous broker epoch, so
+        // that the controller treats this restart as unclean (KIP-966).
+        if log.as_ref().is_some_and(|log| log.end_offset() < unopened.last_stop.offsets.recovery_point) {
+            tracing::warn!(partition = %unopened.partition, "the log ends before its checkpointed recovery point");
+            loaded.broker_epoch = None;
         }
-    };
-
-    std::thread::scope(|scope| {
-        if crate::simulation::is_active() {
-            return work();
+        match log {
+            None => loaded.unopened.push(unopened.clone()),
+            Some(log) => loaded.logs.push(log),
         }
-        for _ in 0..threads.clamp(1, found.len().max(1)) {
-            scope.spawn(work);
+        if last_report.elapsed() > PROGRESS {
+            *last_report = Instant::now();
+            let path = unopened.directory.path.display();
+            tracing::info!(%path, opened = loaded.logs.len(), count = found.len(), "opening the directory's logs");
         }
     });
-    loaded.into_inner().0
+    let (loaded, _) = loaded.into_inner();
+    sync_recovered(&loaded.logs);
+    loaded
+}
+
+/// Makes the records that recovery has kept durable, before any of them is served.
+fn sync_recovered(logs: &[PartitionLog]) {
+    let is_unsynced = |log: &&PartitionLog| log.place().reader().offsets().recovery_point < log.end_offset();
+    let unsynced: Vec<_> = logs.iter().filter(is_unsynced).collect();
+    parallel::for_each(&unsynced, parallel::SYNCING_THREADS, |log| {
+        let place = log.place();
+        // An error shows in the directory's state.
+        let _ = place.with(place.log().as_mut(), Access::Administer, Log::flush);
+    });
 }
 
 impl Unopened {

@@ -1,9 +1,9 @@
 //! Shutdown. A clean one lets the next start-up skip recovery.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use wire::ids::BrokerEpoch;
 
 use super::logs::Logs;
@@ -51,31 +51,17 @@ impl LogManager {
     }
 }
 
-/// The number of threads that close logs. Closing mostly waits for fsync, and filesystems batch concurrent
-/// syncs.
-const CLOSERS: usize = 32;
-
 /// Closes the logs in parallel. Returns the least that was done for any, or `None` if one could not be closed.
 fn close_all(logs: &[PartitionLog]) -> Option<Closed> {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let mut all = Some(Closed::Complete);
-        while let Some(partition) = logs.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let place = partition.place();
-            let closed =
-                place.close().map(|mut log| place.directory.attempt(Access::Administer, || log.finish()));
-            all = all.min(closed.and_then(Result::ok));
-        }
-        all
-    };
-    if crate::simulation::is_active() {
-        return work();
-    }
-    std::thread::scope(|scope| {
-        let closers: Vec<_> = (0..CLOSERS.min(logs.len())).map(|_| scope.spawn(work)).collect();
-        let closed = closers.into_iter().map(|closer| closer.join().ok().flatten());
-        closed.min().unwrap_or(Some(Closed::Complete))
-    })
+    let least = Mutex::new(Some(Closed::Complete));
+    parallel::for_each(logs, parallel::SYNCING_THREADS, |partition| {
+        let place = partition.place();
+        let closed =
+            place.close().map(|mut log| place.directory.attempt(Access::Administer, || log.finish()));
+        let mut least = least.lock();
+        *least = closed.and_then(Result::ok).min(*least);
+    });
+    least.into_inner()
 }
 
 /// Closes a directory's logs. The clean shutdown marker is written only if all of them closed, and no

@@ -6,6 +6,7 @@ mod lost_writes;
 pub(super) mod missing_files;
 mod recovery;
 pub(super) mod restore;
+mod unsynced;
 mod upgrade;
 
 use std::path::{Path, PathBuf};
@@ -344,6 +345,9 @@ impl Opening<'_> {
         let snapshots = &listing.snapshots;
         let evidence = EndEvidence::read(dir, last_stop, snapshots, self.damage.end_offset())?;
         self.last_stop.offsets.recovery_point = evidence.synced;
+        if !last_stop.clean {
+            unsynced::write_again(dir, &segments, snapshots, evidence.synced)?;
+        }
 
         let gaps_until = self.gaps_until.max(last_stop.offsets.first_dirty);
         let damage = &mut self.damage;
