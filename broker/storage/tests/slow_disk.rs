@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::support::*;
 use quotafs::QuotaDir;
 use quotafs::fault::{Effect, Operation, Rule};
-use storage::{LogConfig, Placement};
+use storage::{LogConfig, Placement, State};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_hangs_delays_no_other() {
@@ -95,11 +95,34 @@ async fn waiting_for_a_log_that_syncs_many_files_is_no_stall() {
         .add(Rule::new("slow", Effect::DelayMs(200)).on([Operation::Fdatasync]).at("t-0/*.log"))
         .unwrap();
 
-    leave_free(&disk, 16 * MIB);
-    assert!(disk.faults().wait_for_hits("slow", 1, DEADLINE));
-    log.usage().await.unwrap();
+    let (flushed, measured) = tokio::join!(log.flush(), async {
+        wait_until("the flush has begun", || disk.faults().wait_for_hits("slow", 1, Duration::ZERO)).await;
+        log.usage().await
+    });
+    flushed.and(measured).unwrap();
     assert!(disk.faults().wait_for_hits("slow", 20, Duration::ZERO), "the wait outlasts the timeout");
     assert!(!manager.directories()[0].stalled);
+    manager.stop(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deletion_and_the_return_of_a_full_directory_wait_for_no_sync_of_a_log() {
+    let disk = disk(32 * MIB);
+    let manager =
+        start_with(storage::StorageConfig { checkpoint_interval_ms: 1, ..config(&[disk.path()]) }).await;
+    let slow = create(&manager, "slow", LogConfig::default()).await;
+    let large = create(&manager, "large", LogConfig::default()).await;
+    let next = create(&manager, "next", LogConfig::default()).await;
+    disk.faults().add(Rule::new("hang", Effect::Hang).on([Operation::Fdatasync]).at("slow-0/*.log")).unwrap();
+    append(&slow, 0, 100).await.unwrap();
+    assert!(disk.faults().wait_for_hits("hang", 1, DEADLINE));
+
+    fill(&large, 0).await;
+    wait_for(&manager, 0, State::Saturated).await;
+    manager.delete(large.topic_partition()).await.unwrap();
+    wait_for(&manager, 0, State::Online).await;
+    append(&next, 0, 100).await.unwrap();
+    disk.faults().clear();
     manager.stop(None).await;
 }
 

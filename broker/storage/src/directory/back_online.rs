@@ -1,11 +1,10 @@
 //! Brings a saturated directory back online without a restart.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::health::{event_of, is_from_disk, retrying};
-use super::{Access, Event, LogDirectory, Room, State};
+use super::{Event, LogDirectory, Room, State};
 use crate::FileError;
 use crate::space::{INODES_MIN, MARGIN_BYTES, Space};
 
@@ -132,14 +131,9 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Brings a saturated directory back online if there is room: recreates the ballast file, then calls `recover`
-    /// to recover the logs. The directory stays saturated until both succeed. Returns whether it is online.
-    pub(crate) fn try_return(
-        self: &Arc<Self>,
-        backoff: &mut ReturnBackoff,
-        space: Space,
-        recover: impl Fn() -> Result<(), FileError>,
-    ) -> bool {
+    /// Brings a saturated directory back online if there is room, once its ballast file is written again. Returns
+    /// whether it is online. A log whose failed write could not be undone is recovered before its own next write.
+    pub(crate) fn try_return(&self, backoff: &mut ReturnBackoff, space: Space) -> bool {
         let now = Instant::now();
         let is_held = self.is_return_held.load(Ordering::Relaxed);
         if self.state() != State::Saturated || is_held || !backoff.allows(now) {
@@ -168,7 +162,6 @@ impl LogDirectory {
             }
             self.ballast.hold(ballast_bytes)?;
             self.write_identity()?;
-            self.charged(Access::Administer, &recover)?;
             self.ballast.unmark()
         });
         self.refresh_space();

@@ -83,7 +83,7 @@ pub(crate) struct LogDirectory {
     pub(crate) is_closing: AtomicBool,
     /// Whether the directory is kept in the saturated state even if it has free space again.
     pub(crate) is_return_held: AtomicBool,
-    /// Whether the saturated directory has found room, and is recreating its ballast or recovering its logs.
+    /// Whether the saturated directory has found room, and is recreating its ballast.
     is_returning: AtomicBool,
     /// Whether any log with `flush.ms` set may have unsynced records. While false, the timed flush check is
     /// skipped.

@@ -35,7 +35,7 @@ pub enum Event {
     NoSpace,
     /// An operation failed for any other reason.
     Failed,
-    /// A full directory has free space again, its ballast file has been recreated, and its logs have been recovered.
+    /// A full directory has free space again, and its ballast file has been recreated.
     Relieved,
     /// The directory's path no longer leads to the directory that is open.
     Vanished,

@@ -50,7 +50,7 @@ fn fill(directory: &Arc<LogDirectory>) {
 fn wait_for_return(directory: &Arc<LogDirectory>) {
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut backoff = ReturnBackoff::default();
-    while !directory.try_return(&mut backoff, directory.refresh_space().unwrap(), || Ok(())) {
+    while !directory.try_return(&mut backoff, directory.refresh_space().unwrap()) {
         assert!(Instant::now() < deadline, "{:?} does not return", directory.state());
         std::thread::yield_now();
     }
@@ -70,9 +70,7 @@ fn a_full_directory_saturates_gives_its_ballast_back_and_returns() {
         .attempt(Access::Administer, || DiskFile::create(directory.path.join("small")).map(drop))
         .unwrap();
 
-    assert!(
-        !directory.try_return(&mut ReturnBackoff::default(), directory.refresh_space().unwrap(), || Ok(()))
-    );
+    assert!(!directory.try_return(&mut ReturnBackoff::default(), directory.refresh_space().unwrap()));
     disk.set_quota(64 * MIB).unwrap();
     wait_for_return(&directory);
     write(&directory, "more", MIB).unwrap();

@@ -1,6 +1,7 @@
-//! A log directory's periodic maintenance, on its own thread: free space checks, recovery from saturation,
-//! retention, file removal and checkpoints.
+//! A log directory's background threads, and the one of them that frees space by retention and file removal.
 
+mod flusher;
+mod space_monitor;
 mod stepped;
 
 use std::panic::AssertUnwindSafe;
@@ -12,13 +13,15 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use flusher::Flusher;
+use space_monitor::SpaceMonitor;
 use stepped::Stepped;
 
 use super::compactor::Compactor;
 use super::file_watcher::FileWatcher;
 use super::logs::Logs;
 use super::scrubber::Scrubber;
-use super::{checkpoints, delete, recover, usage};
+use super::{checkpoints, delete, usage};
 use crate::clock::now_ms;
 use crate::directory::{Access, LogDirectory, ReturnBackoff, State};
 use crate::log::Log;
@@ -37,7 +40,7 @@ const SWEEP_MS: u64 = 10_000;
 const READERS_DELAY: Duration = Duration::from_secs(30);
 
 /// The interval between checks of `flush.ms`.
-const FLUSH_MS: u64 = 1_000;
+const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The handle of a directory's maintenance worker.
 #[derive(Debug)]
@@ -96,16 +99,39 @@ impl MaintenanceWorker {
             logs: Arc::clone(&logs),
             mailbox: Arc::clone(&mailbox),
         };
+        let monitor = SpaceMonitor { directory: Arc::clone(&directory) };
+        let flusher = Flusher { directory: Arc::clone(&directory), logs: Arc::clone(&logs) };
+        let mut checkpoint = Interval::new(config.checkpoint_interval_ms);
         let work = Work { directory: Arc::clone(&directory), logs, config, mailbox: Arc::clone(&mailbox) };
 
         if crate::simulation::is_active() {
-            let stepped = Some(Stepped::new(work, [internal_compactor, compactor], scrubber, watcher));
+            let stepped = Some(Stepped::new(
+                work,
+                monitor,
+                flusher,
+                [internal_compactor, compactor],
+                scrubber,
+                watcher,
+            ));
             return Ok(Self { mailbox, directory, threads: Mutex::default(), stepped });
         }
 
         let watched = Arc::clone(&directory);
         let timer = Arc::clone(&mailbox);
+        let repeat = |name, pause, mut round: Box<dyn FnMut() + Send>| {
+            let (directory, mailbox) = (Arc::clone(&directory), Arc::clone(&mailbox));
+            named(name).spawn(move || {
+                while mailbox.rest(pause) {
+                    survive_panic(&directory, &mut round);
+                }
+            })
+        };
+        let mut backoff = ReturnBackoff::default();
+        let flush_pause = checkpoint.every.clamp(SPACE_CHECK_INTERVAL, FLUSH_INTERVAL);
+        let flush = move || if checkpoint.has_passed() { flusher.checkpoint() } else { flusher.flush_due() };
         let threads = vec![
+            repeat("space-monitor", SPACE_CHECK_INTERVAL, Box::new(move || monitor.round(&mut backoff)))?,
+            repeat("flusher", flush_pause, Box::new(flush))?,
             named("compactor").spawn(|| compactor.run())?,
             named("compactor-internal").spawn(|| internal_compactor.run())?,
             named("scrubber").spawn(|| scrubber.run())?,
@@ -143,6 +169,13 @@ impl MaintenanceWorker {
 
 fn named(name: &str) -> std::thread::Builder {
     std::thread::Builder::new().name(name.to_owned())
+}
+
+/// Keeps a thread alive through a panic in `round`, because a full log directory depends on it.
+fn survive_panic(directory: &LogDirectory, round: impl FnOnce()) {
+    if std::panic::catch_unwind(AssertUnwindSafe(round)).is_err() {
+        tracing::error!(path = %directory.path.display(), "log directory maintenance panicked");
+    }
 }
 
 impl Drop for MaintenanceWorker {
@@ -211,12 +244,9 @@ struct Work {
 
 /// The worker's state between rounds.
 struct Rounds {
-    backoff: ReturnBackoff,
     deleted: Vec<Deleted>,
     retention: Interval,
     sweep: Interval,
-    flush: Interval,
-    checkpoint: Interval,
     seen: State,
     /// Whether preallocated space was needed back in the previous round.
     was_short: bool,
@@ -225,20 +255,14 @@ struct Rounds {
 impl Work {
     fn run(self) {
         let mut rounds = Rounds {
-            backoff: ReturnBackoff::default(),
             deleted: Vec::new(),
             retention: Interval::new(self.config.retention_check_interval_ms).first_after(RETENTION_FIRST),
             sweep: Interval::new(SWEEP_MS),
-            flush: Interval::new(FLUSH_MS),
-            checkpoint: Interval::new(self.config.checkpoint_interval_ms),
             seen: State::Online,
             was_short: false,
         };
         while self.mailbox.wait(&mut rounds.deleted) {
-            // Catch panics to keep this thread alive, because a full log directory depends on it to reclaim space.
-            if std::panic::catch_unwind(AssertUnwindSafe(|| self.round(&mut rounds))).is_err() {
-                tracing::error!(path = %self.directory.path.display(), "log directory maintenance panicked");
-            }
+            survive_panic(&self.directory, || self.round(&mut rounds));
         }
     }
 
@@ -246,13 +270,10 @@ impl Work {
         let state = self.directory.state();
         let has_just_filled =
             std::mem::replace(&mut rounds.seen, state) != state && state == State::Saturated;
-        if state == State::Saturated {
-            self.directory.release_ballast();
-            self.directory.publish_freed_space();
+        if state == State::Offline {
+            return;
         }
-        let Some(space) = self.directory.refresh_space().filter(|_| state != State::Offline) else { return };
-        self.directory.follow_sharers(&space);
-        self.directory.extend_reserve(&space);
+        let Some(space) = self.directory.refresh_space() else { return };
         self.directory.measure_capacity(&space, || usage::in_topics(&self.current()));
         let is_short = self.directory.needs_preallocated_space(&space);
         if (is_short && !rounds.was_short) || has_just_filled {
@@ -263,7 +284,7 @@ impl Work {
         rounds.was_short = is_short;
 
         if state == State::Saturated || rounds.retention.has_passed() {
-            self.retain(state);
+            self.retain();
         }
         if state == State::Saturated || rounds.sweep.has_passed() {
             self.sweep(state);
@@ -273,21 +294,12 @@ impl Work {
         self.directory.budgets.close_unlinked_files(delay);
         self.logs.open_rest(&self.directory, &self.config.defaults);
 
-        let checkpoint = rounds.checkpoint.has_passed();
-        // Flush before checkpointing, to keep crash recovery short. Errors are ignored here: they update the
-        // directory's state and leave the recovery point unchanged.
-        if checkpoint {
-            self.current().iter().for_each(|log| drop(log.place().flush()));
-        } else if rounds.flush.has_passed() && self.directory.has_timed_flush.swap(false, Ordering::AcqRel) {
-            self.current().iter().for_each(|log| drop(log.place().flush_if_due()));
-        }
-        // Also checkpoint when the disk has just filled up, so that the high watermark survives a restart. An
-        // operator may need `DeleteRecords` to free space, and it cannot delete past the high watermark.
-        if checkpoint || has_just_filled || self.directory.has_old_checkpoints() {
+        // Checkpoint when the disk has just filled up, so that the high watermark survives a restart. An operator may
+        // need `DeleteRecords` to free space, and it cannot delete past the high watermark.
+        if has_just_filled || self.directory.has_old_checkpoints() {
             // Ignore errors: the old checkpoint files stay in place, and a later round retries the write.
             let _ = checkpoints::write(&self.directory, &self.logs);
         }
-        self.directory.try_return(&mut rounds.backoff, space, || recover::recover(self.current()));
     }
 
     fn current(&self) -> Vec<PartitionLog> {
@@ -306,14 +318,15 @@ impl Work {
     }
 
     /// Applies retention.
-    fn retain(&self, state: State) {
-        let delete_first = state == State::Saturated && self.config.roll_delete_first;
+    fn retain(&self) {
         for log in self.current().into_iter().filter(PartitionLog::is_configured) {
             let reclaimed = self.with(&log, |log| {
-                if state == State::Saturated {
+                // The directory may fill up or come back online during the round.
+                let is_saturated = self.directory.state() == State::Saturated;
+                if is_saturated {
                     log.expire(now_ms())?;
                 }
-                log.reclaim(now_ms(), delete_first)
+                log.reclaim(now_ms(), is_saturated && self.config.roll_delete_first)
             });
             if let Some(reclaimed) = reclaimed.filter(|reclaimed| reclaimed.segments > 0) {
                 let partition = log.topic_partition();

@@ -15,7 +15,6 @@ mod load;
 mod logs;
 mod maintenance;
 mod parallel;
-mod recover;
 mod relocate;
 mod removal;
 mod restore;

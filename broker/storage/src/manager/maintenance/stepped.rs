@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::{Compactor, Deleted, FileWatcher, Interval, Rounds, Scrubber, Work};
+use super::{Compactor, Deleted, FileWatcher, Flusher, Interval, Rounds, Scrubber, SpaceMonitor, Work};
 use crate::LogManager;
 use crate::directory::{ReturnBackoff, State};
 use crate::simulation::Task;
 
 pub(super) struct Stepped {
     work: Work,
+    monitor: SpaceMonitor,
+    flusher: Flusher,
     compactors: [Compactor; 2],
     scrubber: Scrubber,
     watcher: FileWatcher,
@@ -27,11 +29,21 @@ impl std::fmt::Debug for Stepped {
 impl Stepped {
     pub(super) fn new(
         work: Work,
+        monitor: SpaceMonitor,
+        flusher: Flusher,
         compactors: [Compactor; 2],
         scrubber: Scrubber,
         watcher: FileWatcher,
     ) -> Self {
-        Self { work, compactors, scrubber, watcher, between_rounds: Mutex::new((Vec::new(), State::Online)) }
+        Self {
+            work,
+            monitor,
+            flusher,
+            compactors,
+            scrubber,
+            watcher,
+            between_rounds: Mutex::new((Vec::new(), State::Online)),
+        }
     }
 
     fn run(&self, task: Task) {
@@ -53,17 +65,20 @@ impl Stepped {
         deleted.append(&mut self.work.mailbox.lock().deleted);
 
         let mut rounds = Rounds {
-            backoff: ReturnBackoff::elapsed(),
             deleted: std::mem::take(deleted),
             retention: due_in(Task::Retention),
             sweep: due_in(Task::Retention),
-            flush: due_in(Task::Maintenance),
-            checkpoint: due_in(Task::Checkpoint),
             seen: *seen,
             was_short: false,
         };
         self.work.round(&mut rounds);
         *between_rounds = (rounds.deleted, rounds.seen);
+        match task {
+            Task::Maintenance => self.flusher.flush_due(),
+            Task::Checkpoint => self.flusher.checkpoint(),
+            _ => {}
+        }
+        self.monitor.round(&mut ReturnBackoff::elapsed());
     }
 }
 
