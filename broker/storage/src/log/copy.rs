@@ -8,6 +8,7 @@ use super::read::history::History;
 use super::read::{LogReader, ReadError, aborted};
 use super::state::producers::Producers;
 use super::state::replay::State;
+use super::state::transactions::Transactions;
 use crate::FileError;
 
 impl LogReader {
@@ -45,17 +46,30 @@ impl Log {
         self.sync_snapshot(offset)
     }
 
-    /// Copies the in-memory producer state of `source`, of which this log is a complete copy. The copied
+    /// The producers and their transactions at the end of the log; `None` if they were computed while some records were
+    /// unreadable, and so may be wrong.
+    pub(crate) fn producers_at_end(&self) -> Option<(Producers, Transactions)> {
+        let view = self.shared.read();
+        let is_tainted = view.current_damage().0.iter().any(|damage| damage.taints_producers);
+        (!is_tainted).then(|| (self.producers.clone(), view.transactions.clone()))
+    }
+
+    /// Takes over the [producers](Self::producers_at_end) of the log of which this one is a complete copy. The copied
     /// batches would not suffice: compaction may have removed one that its producer still retries.
-    pub(crate) fn inherit_producers(&mut self, source: &Self) {
-        // If the source's producer state was rebuilt while some of its records were unreadable, that state may be
-        // wrong. Keep this log's own state in that case.
-        if source.shared.read().current_damage().0.iter().any(|damage| damage.taints_producers) {
-            return;
+    pub(crate) fn inherit_producers(
+        &mut self,
+        (producers, transactions): &(Producers, Transactions),
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        self.shared.write().transactions = transactions.clone();
+        if self.producers != *producers {
+            // Recovery begins with the snapshot at the start of a segment, so the state needs a new one.
+            self.producers = producers.clone();
+            self.snapshot = None;
+            self.save_producers(self.reader().end_offset())?;
+            self.roll(now_ms)?;
         }
-        self.producers = source.producers.clone();
-        let transactions = source.shared.read().transactions.clone();
-        self.shared.write().transactions = transactions;
         self.assert_invariants();
+        Ok(())
     }
 }

@@ -436,7 +436,10 @@ impl Relocation {
         let last_stop = LastStop { clean: false, offsets };
         let open = || Log::open(&dir, config.clone(), last_stop, now_ms()).map_err(FileError::from);
         let mut log = self.target.attempt(Access::Append, open)?;
-        log.inherit_producers(source.log().as_ref().ok_or(PartitionError::Closed)?);
+        let producers = source.log().as_ref().ok_or(PartitionError::Closed)?.producers_at_end();
+        if let Some(producers) = producers {
+            self.target.attempt(Access::Append, || log.inherit_producers(&producers, now_ms()))?;
+        }
         // Carry over the latest leader epoch explicitly: if it has no records yet, no copied batch contains it.
         source.reader().latest_epoch().into_iter().for_each(|epoch| log.begin_epoch(epoch));
         Ok(Partition::new(Arc::clone(&self.target), log))

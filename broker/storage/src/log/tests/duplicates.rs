@@ -50,3 +50,26 @@ fn only_the_same_records_are_acknowledged_again() {
         }
     }
 }
+
+#[test]
+fn a_copy_that_lacks_a_compacted_batch_knows_its_retry_after_a_crash() {
+    let sequenced = |sequence: i32| {
+        let mut batch = BatchBuilder::new(Offset(0)).producer(ID, ProducerEpoch(0), sequence);
+        batch.append(NOW_MS, Some(b"key"), Some(b"value"));
+        batch.build()
+    };
+    let dirs = [in_memory(), in_memory()];
+    let [mut source, mut copy] = dirs.each_ref().map(|dir| create(dir, LogConfig::default()));
+    for sequence in 0..3 {
+        source.append_leader(sequenced(sequence), EPOCH, Origin::Client, NOW_MS).unwrap();
+    }
+    for offset in [Offset(0), Offset(2)] {
+        let batch = source.reader().read(offset, 1, offset.plus(1)).unwrap().read().unwrap();
+        copy.append_follower(batch, EPOCH, NOW_MS).unwrap();
+    }
+    copy.flush().unwrap();
+    copy.inherit_producers(&source.producers_at_end().unwrap(), NOW_MS).unwrap();
+
+    let retried = reopen(copy, false).append_leader(sequenced(1), EPOCH, Origin::Client, NOW_MS);
+    assert_eq!(retried.unwrap().first_offset, Offset(1));
+}
