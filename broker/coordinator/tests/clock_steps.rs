@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use coordinator::group::{Commit, CommittedOffset, Groups};
 use coordinator::journal::{CoordinatorShard, Millis, Reply};
-use coordinator::transaction::{Init, Status, Transactions};
+use coordinator::transaction::{Init, Sender, Status, Transactions};
 use wire::ids::{LeaderEpoch, Offset, ProducerId, TopicPartition};
 
 use crate::log::Log;
@@ -34,7 +34,14 @@ fn with_open_transaction(log: &mut Log, offset_ms: Millis) -> Transactions {
 
     let producer = response.try_recv().unwrap().unwrap();
     let partitions = [TopicPartition::new("t", 0)].into();
-    transactions.add_partitions(&"id".into(), producer, &partitions, Reply::channel().0, START);
+    transactions.add_partitions(
+        &"id".into(),
+        producer,
+        partitions,
+        Sender::Producer,
+        Reply::channel().0,
+        START,
+    );
     log.append(&mut transactions, Ok(()), START);
     transactions
 }

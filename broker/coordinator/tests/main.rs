@@ -8,6 +8,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod busy_transactions;
 mod clock_steps;
 mod log;
 mod protocols;

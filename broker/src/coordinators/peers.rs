@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use kafka_protocol::protocol::Request;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -19,7 +20,7 @@ use crate::network::Connector;
 /// The timeout of a call, including its wait for a connection.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The maximum number of connections to one broker, not counting the connection for retries.
+/// The maximum number of connections to one broker for verifications, and for all other requests apart from retries.
 const CONNECTIONS_MAX: usize = 32;
 /// The maximum number of concurrent requests that write to the same set of partitions.
 const ALIKE_CALLS_MAX: usize = 8;
@@ -44,18 +45,18 @@ type Connection = Arc<tokio::sync::Mutex<BrokerConnection>>;
 
 #[derive(Debug, Default)]
 struct Pool {
-    connections: [Connection; CONNECTIONS_MAX],
+    common: Connections,
+    for_verifications: Connections,
     for_retries: Connection,
 }
 
-impl Pool {
+#[derive(Debug, Default)]
+struct Connections([Connection; CONNECTIONS_MAX]);
+
+impl Connections {
     /// Returns the connection with the fewest in-flight requests, preferring the first on a tie.
     fn least_busy(&self) -> Connection {
-        self.connections
-            .iter()
-            .min_by_key(|connection| Arc::strong_count(connection))
-            .cloned()
-            .unwrap_or_default()
+        self.0.iter().min_by_key(|connection| Arc::strong_count(connection)).cloned().unwrap_or_default()
     }
 }
 
@@ -107,7 +108,18 @@ impl Peers {
         broker: BrokerId,
         request: R,
     ) -> Result<R::Response, PeerError> {
-        let connection = self.pools.lock().entry(broker).or_default().least_busy();
+        let connection = self.pools.lock().entry(broker).or_default().common.least_busy();
+        self.call_on(&connection, broker, request).await
+    }
+
+    /// Like [`call`](Self::call), for a verification. It can wait for a transaction's markers, which therefore must
+    /// never be queued behind it on a connection.
+    pub(super) async fn verify(
+        &self,
+        broker: BrokerId,
+        request: AddPartitionsToTxnRequest,
+    ) -> Result<AddPartitionsToTxnResponse, PeerError> {
+        let connection = self.pools.lock().entry(broker).or_default().for_verifications.least_busy();
         self.call_on(&connection, broker, request).await
     }
 
@@ -253,7 +265,7 @@ pub(super) mod tests {
     #[test]
     fn calls_for_a_stuck_partition_leave_connections_to_the_others() {
         let limits = PartitionLimits::default();
-        let pool = Pool::default();
+        let pool = Connections::default();
         let call = |topic| {
             let permit = limits.acquire(vec![TopicPartition::new(topic, 0)]).now_or_never()?;
             Some((permit, pool.least_busy()))

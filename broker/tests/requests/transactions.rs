@@ -133,7 +133,11 @@ async fn offsets_join_a_transaction_before_their_topic_exists() {
     setup.node.stop().await;
 }
 
-fn abort_marker(topic: &str, (id, epoch): Producer, coordinator_epoch: i32) -> WriteTxnMarkersRequest {
+pub(super) fn abort_marker(
+    topic: &str,
+    (id, epoch): Producer,
+    coordinator_epoch: i32,
+) -> WriteTxnMarkersRequest {
     let marker = WritableTxnMarker {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(epoch),
@@ -145,7 +149,7 @@ fn abort_marker(topic: &str, (id, epoch): Producer, coordinator_epoch: i32) -> W
     WriteTxnMarkersRequest { markers: vec![marker] }
 }
 
-fn marker_code(response: &WriteTxnMarkersResponse) -> i16 {
+pub(super) fn marker_code(response: &WriteTxnMarkersResponse) -> i16 {
     response.markers[0].topics[0].partitions[0].error_code
 }
 

@@ -1,7 +1,8 @@
 //! The transaction coordinator for one partition of `__transaction_state` (KIP-98, KIP-890).
 //!
 //! [`Transactions`] is a state machine without I/O. A change to a transactional id's state takes effect only after it
-//! is committed to the log. Until then, other requests to change that id get `CONCURRENT_TRANSACTIONS`.
+//! is committed to the log. Until then, other requests to change that id wait, as [`Sender`] describes, or get
+//! `CONCURRENT_TRANSACTIONS`.
 
 mod config;
 mod record;
@@ -9,8 +10,9 @@ mod slot;
 mod state;
 mod transition;
 mod version;
+mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
@@ -19,7 +21,7 @@ use wire::ids::{Offset, ProducerId, TopicPartition};
 use wire::records::transaction::TransactionRecord;
 
 use crate::journal::{
-    AppendError, Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply, owned_text,
+    AppendError, Appended, Content, CoordinatorShard, Entry, Millis, Producer, Record, Reply,
 };
 use crate::timers::Timers;
 
@@ -29,6 +31,8 @@ pub use state::{Decision, Status, Transaction};
 use slot::Slot;
 use transition::End;
 pub use version::TransactionVersion;
+pub use waiting::Sender;
+use waiting::{Request, Waiting};
 
 pub use crate::deprecated::transaction::*;
 
@@ -99,6 +103,8 @@ pub struct Transactions {
     config: Arc<TransactionConfig>,
     version: TransactionVersion,
     slots: BTreeMap<StrBytes, Slot>,
+    /// The requests that wait for a busy transactional id, oldest first.
+    waiting: BTreeMap<StrBytes, VecDeque<Waiting>>,
     timers: Timers<StrBytes>,
     endings: Vec<Ending>,
     entries: Vec<Entry<PostCommit>>,
@@ -114,7 +120,16 @@ impl Transactions {
         let slots = BTreeMap::new();
         let timers = Timers::default();
         let version = TransactionVersion::default();
-        Self { config, version, slots, timers, endings: Vec::new(), entries: Vec::new(), wall_offset_ms: 0 }
+        Self {
+            config,
+            version,
+            slots,
+            waiting: BTreeMap::new(),
+            timers,
+            endings: Vec::new(),
+            entries: Vec::new(),
+            wall_offset_ms: 0,
+        }
     }
 
     /// Converts a monotonic timestamp of a [`Transaction`] to wall-clock time.
@@ -135,13 +150,17 @@ impl Transactions {
         if let Err(error) = self.config.check_init(&init.transactional_id, init.timeout_ms) {
             return reply.send(Err(error));
         }
+        let id = init.transactional_id.clone();
+        self.submit(&id, Sender::Producer, Request::Init(init), reply, now);
+    }
+
+    fn run_init(&mut self, id: &StrBytes, init: &Init, reply: Reply<Answer>, now: Millis) {
         let fresh = Some(init.fresh).filter(|fresh| *fresh != ProducerId::NONE);
-        if fresh.is_none() && !self.slots.contains_key(&init.transactional_id) {
+        if fresh.is_none() && !self.slots.contains_key(id) {
             return reply.send(Err(ResponseError::CoordinatorLoadInProgress));
         }
 
         let may_resume = self.version.bumps_epochs();
-        let id = owned_text(&init.transactional_id);
         let slot =
             self.slots.entry(id.clone()).or_insert_with(|| Slot::new(Transaction::new(init.fresh, now)));
         let next =
@@ -151,11 +170,11 @@ impl Transactions {
             Err(error) => reply.send(Err(error)),
             Ok(next) => {
                 let begins = next.status == Status::Empty;
-                // If an open transaction has to be aborted first, respond with `CONCURRENT_TRANSACTIONS` so that the
-                // client retries until the abort completes.
+                // If an open transaction has to be aborted first, respond with `CONCURRENT_TRANSACTIONS`, as Kafka does.
+                // The client's retry then waits until the abort completes.
                 let response =
                     if begins { Ok(next.producer) } else { Err(ResponseError::ConcurrentTransactions) };
-                self.write(&id, Some(next), Some((reply, response)));
+                self.write(id, Some(next), Some((reply, response)), now);
             }
         }
     }
@@ -165,15 +184,27 @@ impl Transactions {
         &mut self,
         transactional_id: &StrBytes,
         producer: Producer,
+        partitions: BTreeSet<TopicPartition>,
+        sender: Sender,
+        reply: Reply<Answer>,
+        now: Millis,
+    ) {
+        self.submit(transactional_id, sender, Request::Add(producer, partitions), reply, now);
+    }
+
+    fn run_add(
+        &mut self,
+        id: &StrBytes,
+        producer: Producer,
         partitions: &BTreeSet<TopicPartition>,
         reply: Reply<Answer>,
         now: Millis,
     ) {
-        let next = self.known(transactional_id).and_then(|known| known.add(producer, partitions, now));
+        let next = self.known(id).and_then(|known| known.add(producer, partitions, now));
         match next {
             Err(error) => reply.send(Err(error)),
             Ok(None) => reply.send(Ok(producer)),
-            Ok(next) => self.write(&owned_text(transactional_id), next, Some((reply, Ok(producer)))),
+            Ok(next) => self.write(id, next, Some((reply, Ok(producer))), now),
         }
     }
 
@@ -206,8 +237,13 @@ impl Transactions {
     /// Handles `EndTxn`. Responds once the `PrepareCommit` or `PrepareAbort` state is committed, without waiting for
     /// the transaction markers.
     pub fn end(&mut self, request: EndRequest, reply: Reply<Answer>, now: Millis) {
-        let EndRequest { transactional_id, producer, decision, new_epoch, fresh } = request;
-        let known = self.slot(&transactional_id).and_then(|slot| {
+        let id = request.transactional_id.clone();
+        self.submit(&id, Sender::Producer, Request::End(request), reply, now);
+    }
+
+    fn run_end(&mut self, id: &StrBytes, request: &EndRequest, reply: Reply<Answer>, now: Millis) {
+        let EndRequest { producer, decision, new_epoch, fresh, .. } = *request;
+        let known = self.slot(id).and_then(|slot| {
             if !new_epoch {
                 slot.transaction.accept(producer)?;
             }
@@ -216,11 +252,11 @@ impl Transactions {
         match known.and_then(|known| known.end(producer, decision, new_epoch, fresh, now)) {
             Err(error) => reply.send(Err(error)),
             Ok(End::Already) => {
-                reply.send(self.known(&transactional_id).map(Transaction::next_producer));
+                reply.send(self.known(id).map(Transaction::next_producer));
             }
             Ok(End::Decide(next)) => {
                 let response = Ok(next.next_producer());
-                self.write(&owned_text(&transactional_id), Some(next), Some((reply, response)));
+                self.write(id, Some(next), Some((reply, response)), now);
             }
         }
     }
@@ -290,16 +326,25 @@ impl Transactions {
                 }
                 Status::Empty | Status::Complete(_) => None,
             };
-            self.write(id, next, None);
+            self.write(id, next, None, now);
         }
         self.set_timer(id);
     }
 
-    fn write(&mut self, id: &StrBytes, next: Option<Transaction>, reply: Option<(Reply<Answer>, Answer)>) {
+    fn write(
+        &mut self,
+        id: &StrBytes,
+        next: Option<Transaction>,
+        reply: Option<(Reply<Answer>, Answer)>,
+        now: Millis,
+    ) {
         if let Some(slot) = self.slots.get_mut(id) {
-            debug_assert!(!slot.writing, "a transactional id has one append in flight at a time");
+            debug_assert!(
+                slot.writing_since.is_none(),
+                "a transactional id has one append in flight at a time"
+            );
             debug_assert!(slot.may_become(next.as_ref()), "{slot:?} becomes {next:?}");
-            slot.writing = true;
+            slot.writing_since = Some(now);
             let content =
                 Content::Records(None, vec![record::record(id, next.as_ref(), self.wall_offset_ms)]);
             self.entries
@@ -308,7 +353,9 @@ impl Transactions {
     }
 
     fn set_timer(&mut self, id: &StrBytes) {
-        if let Some(at) = self.slots.get(id).and_then(|slot| slot.deadline(&self.config)) {
+        let transition = self.slots.get(id).and_then(|slot| slot.deadline(&self.config));
+        let refusal = self.waiting.get(id).and_then(VecDeque::front).map(|first| first.until);
+        if let Some(at) = transition.into_iter().chain(refusal).min() {
             self.timers.set(id, at);
         }
     }
@@ -340,6 +387,7 @@ impl CoordinatorShard for Transactions {
 
     fn tick(&mut self, now: Millis) {
         while let Some(id) = self.timers.next_due(now) {
+            self.resume(&id, now);
             self.advance(&id, now);
         }
     }
@@ -355,8 +403,11 @@ impl CoordinatorShard for Transactions {
     fn appended(&mut self, then: PostCommit, appended: Appended, now: Millis) {
         let PostCommit { transactional_id: id, next, reply } = then;
         let Some(slot) = self.slots.get_mut(&id) else { return };
-        debug_assert!(slot.writing, "a transactional id is not replaced while its change is written");
-        slot.writing = false;
+        debug_assert!(
+            slot.writing_since.is_some(),
+            "a transactional id is not replaced while its change is written"
+        );
+        slot.writing_since = None;
         if appended == Err(AppendError::TooLarge) {
             tracing::warn!(transactional_id = %id, "cannot write the transaction's state: it exceeds max.message.bytes");
         }
@@ -383,6 +434,10 @@ impl CoordinatorShard for Transactions {
                 error => error.into(),
             };
             reply.send(appended.map_err(for_client).and(response));
+        }
+        match appended {
+            Ok(_) => self.resume(&id, now),
+            Err(error) => self.fail_waiting(&id, error),
         }
         self.set_timer(&id);
     }

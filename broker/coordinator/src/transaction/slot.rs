@@ -9,8 +9,8 @@ use crate::journal::Millis;
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) transaction: Transaction,
-    /// Whether a write is in flight.
-    pub(super) writing: bool,
+    /// The time at which the write in flight began, if there is one.
+    pub(super) writing_since: Option<Millis>,
     /// Whether the transaction markers have reached all partitions, so that `CompleteCommit` or `CompleteAbort` can
     /// be written.
     pub(super) marked: bool,
@@ -22,11 +22,15 @@ pub(super) struct Slot {
 
 impl Slot {
     pub(super) fn new(transaction: Transaction) -> Self {
-        Self { transaction, writing: false, marked: false, is_behind: false, retry_at: 0 }
+        Self { transaction, writing_since: None, marked: false, is_behind: false, retry_at: 0 }
     }
 
     pub(super) fn ready(&self) -> Result<&Transaction, ResponseError> {
-        if self.writing { Err(ResponseError::ConcurrentTransactions) } else { Ok(&self.transaction) }
+        if self.writing_since.is_some() {
+            Err(ResponseError::ConcurrentTransactions)
+        } else {
+            Ok(&self.transaction)
+        }
     }
 
     /// Whether the transition to `next` is legal, where `None` deletes the transactional id. A commit or abort
@@ -52,7 +56,7 @@ impl Slot {
     pub(super) fn deadline(&self, config: &TransactionConfig) -> Option<Millis> {
         let known = &self.transaction;
         let at = match known.status {
-            _ if self.writing => return None,
+            _ if self.writing_since.is_some() => return None,
             Status::Ongoing => {
                 known.started_at.unwrap_or(known.updated_at).saturating_add(known.timeout_ms.into())
             }

@@ -28,10 +28,11 @@ pub(super) use admitted::Admitted;
 pub use admitted::VerificationGuard;
 use admitted::{Leadership, VerificationState, enter, note_admitted};
 
-/// The time for which CONCURRENT_TRANSACTIONS is retried, while the previous transaction's markers are being
-/// written.
-const WAIT_TIMEOUT: Duration = Duration::from_millis(500);
-const PAUSE: Duration = Duration::from_millis(5);
+/// The time for which a verification is repeated while the producer's previous transaction is ending.
+const RETRY_TIMEOUT: Duration = Duration::from_millis(500);
+/// The pause after a coordinator has answered CONCURRENT_TRANSACTIONS. Kafka's coordinator does that at once.
+/// Plimsoll's answers when the previous transaction has ended, and refuses only if that is stuck.
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// The transaction to verify.
 #[derive(Clone, Debug)]
@@ -55,9 +56,36 @@ impl Coordinators {
         verification: &VerificationRequest,
         partitions: Vec<TopicPartition>,
     ) -> VerificationResults {
-        let entries = partitions.into_iter().map(|partition| {
-            let state = self.admitted.entry(&partition, verification.producer, self.leadership(&partition));
-            (partition, state)
+        let until = Instant::now() + RETRY_TIMEOUT;
+        loop {
+            // Decide this before asking. However long the coordinator waits for the previous transaction's marker,
+            // that marker voids the answer, so another attempt must follow.
+            let is_last = Instant::now() >= until;
+            let (results, is_refused) = self.try_admit(verification, &partitions).await;
+            let is_ending =
+                |result: &Result<_, _>| matches!(result, Err(ResponseError::ConcurrentTransactions));
+            if is_last || !results.values().any(is_ending) {
+                return results;
+            }
+            // The other partitions' guards would hold back their markers.
+            drop(results);
+            if is_refused {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Asks the coordinator once, and also returns whether it refused any partition. A partition gets
+    /// CONCURRENT_TRANSACTIONS if one of the producer's markers arrives meanwhile, because that marker may have ended
+    /// the transaction that the coordinator confirmed.
+    async fn try_admit(
+        &self,
+        verification: &VerificationRequest,
+        partitions: &[TopicPartition],
+    ) -> (VerificationResults, bool) {
+        let entries = partitions.iter().map(|partition| {
+            let state = self.admitted.entry(partition, verification.producer, self.leadership(partition));
+            (partition.clone(), state)
         });
         let entries: BTreeMap<_, _> = entries.collect();
         let mut unknown = Vec::new();
@@ -67,7 +95,7 @@ impl Coordinators {
             }
         }
         let mut refused = BTreeMap::new();
-        for (partition, outcome) in self.verify_with_retries(verification, &unknown).await {
+        for (partition, outcome) in self.ask_coordinator(verification, &unknown).await {
             match (outcome, entries.get(&partition)) {
                 (Ok(()), Some(state)) => note_admitted(state).await,
                 (Ok(()), None) => {}
@@ -76,6 +104,7 @@ impl Coordinators {
                 }
             }
         }
+        let is_refused = !refused.is_empty();
         // Each guard is a read lock that holds back the transaction's marker, and a waiting marker blocks new
         // readers. Take the guards in partition order, and await nothing else while holding them, or two requests
         // could deadlock.
@@ -87,7 +116,7 @@ impl Coordinators {
             };
             verifications.insert(partition, admission);
         }
-        verifications
+        (verifications, is_refused)
     }
 
     /// Records the base sequence of a batch that awaits verification, and returns the lowest base sequence seen for
@@ -104,35 +133,19 @@ impl Coordinators {
         Some((topic.id, topic.partitions.get(&partition.partition)?.leader_epoch))
     }
 
-    /// Asks the coordinator, and retries briefly while the producer's previous transaction is ending.
-    async fn verify_with_retries(
-        &self,
-        verification: &VerificationRequest,
-        partitions: &[TopicPartition],
-    ) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
-        let until = Instant::now() + WAIT_TIMEOUT;
-        while !partitions.is_empty() {
-            let outcomes = self.verify_once(verification, partitions).await;
-            let is_ending =
-                outcomes.values().any(|outcome| *outcome == Err(ResponseError::ConcurrentTransactions));
-            if !is_ending || Instant::now() >= until {
-                return outcomes;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-        BTreeMap::new()
-    }
-
     /// Ends a transaction in a local partition, so that later writes must be verified again.
     pub async fn end_admission(&self, partition: &TopicPartition, producer: ProducerId) {
         self.admitted.end(partition, producer).await;
     }
 
-    async fn verify_once(
+    async fn ask_coordinator(
         &self,
         verification: &VerificationRequest,
         partitions: &[TopicPartition],
     ) -> BTreeMap<TopicPartition, Result<(), ResponseError>> {
+        if partitions.is_empty() {
+            return BTreeMap::new();
+        }
         let all =
             |outcome: ResponseError| partitions.iter().map(|name| (name.clone(), Err(outcome))).collect();
         let coordinator = self.leader_of(TRANSACTIONS_TOPIC, &verification.transactional_id);
@@ -152,7 +165,7 @@ impl Coordinators {
             .with_verify_only(!verification.adds_itself)
             .with_topics(topics.into_iter().map(topic).collect());
         let request = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
-        match self.peers.call(coordinator, request).await {
+        match self.peers.verify(coordinator, request).await {
             Ok(response) => response.error_code.err().map_or_else(|| outcomes(&response), all),
             Err(error) => {
                 tracing::debug!(%coordinator, %error, "no response from the transaction coordinator");

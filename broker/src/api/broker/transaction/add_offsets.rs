@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use coordinator::transaction::Sender;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use wire::ids::TopicPartition;
 
@@ -26,9 +27,9 @@ pub(in crate::api::broker) async fn handle(
     });
     let id = &request.transactional_id.0;
     let partitions = [partition].into();
-    let sender = producer(request.producer_id, request.producer_epoch);
+    let producer = producer(request.producer_id, request.producer_epoch);
     let added = call_coordinator(broker, id, |known, reply, now| {
-        known.add_partitions(id, sender, &partitions, reply, now)
+        known.add_partitions(id, producer, partitions, Sender::Producer, reply, now)
     })
     .await;
     let error_code = added.err().map_or(0, |error| code(error, context.api_version >= KNOWS_FENCED));

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use coordinator::transaction::Sender;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -56,7 +57,7 @@ async fn add(
     transaction: AddPartitionsToTxnTransaction,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     let id = &transaction.transactional_id.0;
-    let sender = producer(transaction.producer_id, transaction.producer_epoch);
+    let producer = producer(transaction.producer_id, transaction.producer_epoch);
     let names = transaction.topics.iter().flat_map(|topic| {
         let name = TopicName::from(topic.name.as_str());
         topic.partitions.iter().map(move |index| TopicPartition { topic: name.clone(), partition: *index })
@@ -81,12 +82,13 @@ async fn add(
 
     if transaction.verify_only {
         let verify =
-            |name: &_| with_coordinator(broker, id, |known| known.verify(id, sender, name)).flatten().err();
+            |name: &_| with_coordinator(broker, id, |known| known.verify(id, producer, name)).flatten().err();
         return results(&partitions, version, verify);
     }
 
+    let sender = if version < BATCHED { Sender::Producer } else { Sender::Leader };
     let added = call_coordinator(broker, id, |known, reply, now| {
-        known.add_partitions(id, sender, &partitions, reply, now)
+        known.add_partitions(id, producer, partitions, sender, reply, now)
     })
     .await;
     // As in Kafka, the response lists the partitions in request order, including duplicates.
