@@ -25,6 +25,7 @@ mod elections;
 mod environment;
 mod every_version;
 mod fenced_broker;
+mod follower_reads;
 mod frames;
 mod full_directory;
 mod full_disk;

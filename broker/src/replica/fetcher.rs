@@ -213,6 +213,15 @@ impl Fetcher {
         self.swept = Instant::now();
     }
 
+    /// Tells the leader about the logs that changed without a fetch, as when this follower's retention moves an idle
+    /// log's start. The leader would otherwise keep sending consumers here for records that are gone.
+    fn report_moved_logs(&mut self) {
+        let moved =
+            self.fetch_states.iter().filter(|(key, it)| self.session.contains(**key) && it.has_moved());
+        let keys: Vec<Key> = moved.map(|(key, _)| *key).collect();
+        keys.into_iter().for_each(|key| self.want(key));
+    }
+
     /// Resumes the partitions whose backoff has ended.
     fn resume(&mut self, now: Instant) {
         while self.delayed.first().is_some_and(|(until, _)| *until <= now)
@@ -241,6 +250,7 @@ impl Fetcher {
         let now = Instant::now();
         if now > self.swept + SWEEP {
             self.sweep();
+            self.report_moved_logs();
         }
         self.resume(now);
         let resume_at = self.delayed.first().map(|(until, _)| *until);

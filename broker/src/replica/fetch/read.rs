@@ -35,6 +35,12 @@ pub(crate) enum Reader {
     Committed,
 }
 
+impl Reader {
+    const fn is_consumer(self) -> bool {
+        matches!(self, Self::Uncommitted | Self::Committed)
+    }
+}
+
 /// The parameters of a fetch, without its partitions.
 #[derive(Debug)]
 pub(crate) struct Fetch {
@@ -107,7 +113,7 @@ impl Fetch {
             })
             .collect();
         let responses = self.read_enough(replicas, &found, wanted).await;
-        if matches!(self.reader, Reader::Uncommitted | Reader::Committed) {
+        if self.reader.is_consumer() {
             for (partition, (.., records)) in found.iter().zip(&responses) {
                 partition.iter().for_each(|partition| partition.traffic.add_consumed(records.size_bytes()));
             }
@@ -215,12 +221,37 @@ impl Fetch {
         (key, requested): &Wanted,
         total: usize,
     ) -> (Key, PartitionData, StoredRecords) {
-        let response = match partition {
-            Ok(partition) => self.read(replicas, partition, requested, total).await,
-            Err(error) => Err(error.response_error()),
+        let (response, records) = match partition {
+            Ok(partition) => {
+                let read = self.read(replicas, partition, requested, total).await.unwrap_or_else(refused);
+                self.send_to_leader(partition, &read.0).unwrap_or(read)
+            }
+            Err(error) => refused(error.response_error()),
         };
-        let (response, records) = response.unwrap_or_else(refused);
         (key.clone(), response.with_partition_index(requested.partition), records)
+    }
+
+    /// Replaces a follower's `response` if it would make a consumer move its position. The follower may lack records
+    /// that the leader has, so only the leader can tell that an offset is out of range or has diverged.
+    fn send_to_leader(
+        &self,
+        partition: &Partition,
+        response: &PartitionData,
+    ) -> Option<(PartitionData, StoredRecords)> {
+        let moves_position = response.error_code == ResponseError::OffsetOutOfRange.code()
+            || response.diverging_epoch.end_offset >= 0;
+        if !moves_position || !self.reader.is_consumer() || partition.leading(|_| ()).is_some() {
+            return None;
+        }
+        let (mut response, records) = refused(ResponseError::NotLeaderOrFollower);
+        // After this error, old versions of librdkafka stay with the follower in their rack, unless they are given
+        // another replica.
+        if !self.rack.is_empty()
+            && let Some(following) = partition.following()
+        {
+            response.preferred_read_replica = following.leader.0.into();
+        }
+        Some((response, records))
     }
 
     /// Rejects a follower that is not a replica, and a consumer whose last fetched epoch is ahead of the log.
