@@ -25,11 +25,11 @@ keys! {
     /// Place of the remote segments: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX, or a directory
     /// that all brokers share. Keys that begin with rsm.config. are its options.
     url: Option<String> = "remote.log.storage.url", Text, None, ReadOnly;
-    /// Timeout of each request to remote storage.
+    /// Time without progress after which a request to remote storage fails.
     request_timeout_ms: i64 = "remote.log.storage.request.timeout.ms", Long(1), Some("30000"), ReadOnly;
     /// Interval at which segments are copied, offloaded and expired. A directory that is short of space does not wait.
     task_interval_ms: i64 = "remote.log.manager.task.interval.ms", Long(1), Some("30000"), ReadOnly;
-    /// Number of 4 MiB parts that a broker uploads at a time.
+    /// Maximum number of 4 MiB parts that a broker uploads at a time.
     parallel_uploads: i32 = "remote.log.manager.copier.thread.pool.size", Int(1), Some("10"), ClusterWide;
     /// Rate shared by all uploads of a broker.
     copy_bytes_per_second: i64 = "remote.log.manager.copy.max.bytes.per.second", Long(1), Some("9223372036854775807"), ClusterWide;

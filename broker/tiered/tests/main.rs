@@ -17,4 +17,8 @@ mod remote_log;
 #[path = "../../storage/tests/replicas/replica.rs"]
 mod replica;
 mod restores;
+#[cfg(feature = "cloud")]
+mod s3;
+#[cfg(feature = "cloud")]
+mod slow_link;
 mod stale_transactions;

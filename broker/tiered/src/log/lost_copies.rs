@@ -56,8 +56,9 @@ impl RemoteLog {
         let Range { start, mut end } = offsets;
         tracing::warn!(partition = %self.log.topic_partition(), %start, %end, "remote storage has lost records; uploading them again");
         loop {
-            let intent = self.begin_upload(start..end, epoch).await?;
-            let Err(error) = self.upload(intent, &|_| async {}.boxed()).await else {
+            let upload = self.begin_upload(start..end, epoch).await?;
+            let intent = upload.intent;
+            let Err(error) = self.upload(upload, &|_| async {}.boxed(), || ()).await else {
                 // If the marker stays, the leader's cleanup deletes it.
                 let _ = self.delete_intent(intent).await;
                 let history = self.log.history();

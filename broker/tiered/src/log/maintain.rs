@@ -107,6 +107,7 @@ impl RemoteLog {
         let mut progress = self.progress.lock().await;
         let result = match policy.mode {
             Mode::Delete => {
+                self.abandon_interrupted().await;
                 let deleted = self.disable(situation, &mut progress).await;
                 self.note_deletion(&deleted, &mut progress);
                 deleted
@@ -203,16 +204,19 @@ impl RemoteLog {
         loop {
             self.offload(unwanted_end, situation).await?;
             let next = self.next_copy(due_end, situation, progress).filter(|_| policy.mode == Mode::Copy);
-            let Some(offsets) = next else { return Ok(()) };
+            let Some(offsets) = next else {
+                self.abandon_interrupted().await;
+                return Ok(());
+            };
             if let Some(refusal) = progress.refusal.as_ref().filter(|it| crate::clock::now() < it.retry_at) {
                 return Err(RemoteError::Unavailable(refusal.cause.to_string()));
             }
             // Mark a cleanup as due during the upload, in case this round is cancelled and leaves a partial
             // upload.
             let next_cleanup = progress.next_cleanup.take();
-            let intent = self.begin_upload(offsets, situation.leader_epoch).await?;
-            let began = crate::clock::now();
-            let uploaded = self.upload(intent, pace).await;
+            let upload = self.begin_upload(offsets, situation.leader_epoch).await?;
+            let (intent, began) = (upload.intent, crate::clock::now());
+            let uploaded = self.upload(upload, pace, || self.note_upload(&Ok(()), began, progress)).await;
             self.note_upload(&uploaded, began, progress);
             uploaded?;
             // If the marker stays, the cleanup tries again and reports the failure.

@@ -3,9 +3,11 @@
 mod catch_up;
 mod cleanup;
 mod copies;
+mod draft;
 mod listing;
 mod lost_copies;
 mod maintain;
+mod parts;
 mod pending;
 mod read;
 mod restart;
@@ -22,9 +24,9 @@ use parking_lot::{Mutex, RwLock};
 use storage::PartitionLog;
 use wire::ids::{LeaderEpoch, Offset};
 
+pub use parts::Pace;
 pub use read::RemoteRecords;
 pub use restart::Restart;
-pub use upload::Pace;
 
 use crate::catalog::Catalog;
 use crate::layout::{Paths, Segment};
@@ -47,6 +49,8 @@ pub struct RemoteLog {
     progress: tokio::sync::Mutex<maintain::Progress>,
     /// The end of the latest wait for other replicas' uploads.
     turn: Mutex<Option<Instant>>,
+    /// The upload that the store interrupted, until the next attempt continues it or gives it up.
+    interrupted: Mutex<Option<upload::Upload>>,
     pending: pending::PendingReads,
     /// The error of the last maintenance round, if it was specific to this partition.
     failure: Mutex<Option<RemoteError>>,
@@ -81,6 +85,7 @@ impl RemoteLog {
             listed_at: tokio::sync::Mutex::default(),
             progress: tokio::sync::Mutex::default(),
             turn: Mutex::default(),
+            interrupted: Mutex::default(),
             pending: pending::PendingReads::default(),
             failure: Mutex::default(),
             loss: Mutex::default(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
@@ -10,7 +11,15 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{ObjectStore, ObjectStoreScheme, RetryConfig};
 use url::Url;
 
+use super::http::Connector;
 use super::{StoreConfig, StoreConfigError};
+
+/// The client's timeout, which limits a request's total time and cannot be turned off by an option. `Store` has
+/// its own, which limits the time without progress.
+const TOTAL_TIMEOUT: &str = "365days";
+/// The time from its start for which the client retries a request, or continues an interrupted download. A retry is
+/// not signed again, and signatures expire.
+const RETRY_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The ends of the names of the options that hold the URL of the store's server.
 const ENDPOINT_SUFFIXES: [&str; 4] = ["endpoint", "endpoint_url", "endpoint_url_s3", "base_url"];
@@ -42,10 +51,11 @@ impl StoreConfig {
         url: &Url,
     ) -> Result<Arc<dyn ObjectStore>, StoreConfigError> {
         // Allow only a few retries in the client, because callers retry the whole operation.
-        let retry = RetryConfig { max_retries: 2, retry_timeout: self.timeout, ..RetryConfig::default() };
+        let retry = RetryConfig { max_retries: 2, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
         macro_rules! cloud {
             ($builder:expr, $kind:literal, $prefix:literal) => {{
-                let builder = $builder.with_url(url.as_str()).with_retry(retry);
+                let builder =
+                    $builder.with_url(url.as_str()).with_retry(retry).with_http_connector(Connector);
                 let options = self.options($kind, variables($prefix))?.into_iter();
                 let built =
                     options.fold(builder, |builder, (key, value)| builder.with_config(key, value)).build();
@@ -102,7 +112,7 @@ impl StoreConfig {
         mut variables: Vec<(String, String)>,
     ) -> Result<Vec<(K, String)>, StoreConfigError> {
         let timeout = format!("{}ms", self.timeout.as_millis());
-        let mut implied = vec![("timeout", timeout.clone())];
+        let mut implied = vec![("timeout", TOTAL_TIMEOUT.to_owned())];
         let endpoints = self.endpoints(kind);
         if let Some((name, _)) = endpoints.iter().find(|(_, value)| !is_http_url(value)) {
             return Err(StoreConfigError::Endpoint { name: name.clone() });

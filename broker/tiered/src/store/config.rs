@@ -17,7 +17,7 @@ pub struct StoreConfig {
     pub url: String,
     /// The store's options, such as `endpoint` and `access.key.id`. They override the environment.
     pub options: BTreeMap<String, String>,
-    /// The timeout of each request.
+    /// The time after which a request that makes no progress fails.
     pub timeout: Duration,
 }
 

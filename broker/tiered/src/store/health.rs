@@ -147,6 +147,8 @@ pub(super) enum Failure {
     NotFound,
     /// The object ends before the requested range does.
     TooShort,
+    /// The request made no progress for this long.
+    TimedOut(Duration),
     Other(String),
 }
 

@@ -1,14 +1,21 @@
-//! Requests to the object store. They run on threads of their own and have a timeout, so a store that is slow
-//! or hangs delays only its callers.
+//! Requests to the object store. They run on threads of their own and time out without progress, so a store that
+//! is slow or hangs delays only its callers.
 
 mod buffers;
 #[cfg(feature = "cloud")]
 mod cloud;
 mod config;
 mod health;
+#[cfg(feature = "cloud")]
+mod http;
+mod link;
 mod mount;
+mod progress;
 mod staged;
+mod window;
 
+use std::fs::File;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,8 +34,12 @@ use buffers::BufferPool;
 pub use config::{StoreConfig, StoreConfigError};
 use health::{Failure, Health};
 pub use health::{Operation, OperationCounts};
+use link::Link;
+pub(crate) use link::{Room, Ticket};
 use mount::{Mount, Use};
+use progress::{note_progress, within};
 pub(crate) use staged::StagedFile;
+use window::{PART_BYTES_MAX, PART_BYTES_MIN};
 
 use crate::RemoteError;
 use crate::layout::PROBES;
@@ -36,12 +47,15 @@ use crate::layout::PROBES;
 /// The maximum number of threads that can block on a hung filesystem store.
 const BLOCKING_THREADS_MAX: usize = 32;
 const WORKER_THREADS_MAX: usize = 4;
+/// The most bytes that one blocking call reads from a filesystem store.
+const FILE_STEP_BYTES: u64 = 512 << 10;
 
 /// An object store client for one cluster. Paths are relative to the cluster's prefix.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) url: String,
     pub(crate) health: Health,
+    pub(crate) link: Arc<Link>,
     objects: Arc<dyn ObjectStore>,
     buffers: BufferPool,
     root: Path,
@@ -68,9 +82,12 @@ impl Store {
             backend.directory.map(|directory| (directory.clone(), directory.join(own.as_ref())));
         // Start no separate runtime in a simulation, which must control the order of requests.
         let runtime = simulation::current().is_none().then(start_runtime).transpose()?;
+        // A directory is on this machine or near it, so its first parts need not be small.
+        let window_bytes = if directories.is_some() { 2 * PART_BYTES_MAX } else { PART_BYTES_MIN };
         Ok(Self {
             url: config.url.clone(),
             health: Health::default(),
+            link: Link::new(config.timeout, window_bytes),
             objects: backend.objects,
             buffers: BufferPool::default(),
             root: backend.root.parts().chain(own.parts()).collect(),
@@ -116,6 +133,11 @@ impl Store {
             Failure::NotFound if operation == Operation::Get => RemoteError::Missing(path.to_owned()),
             Failure::NotFound => RemoteError::Unavailable(format!("{path} was not found")),
             Failure::TooShort => RemoteError::damaged(path, "it is shorter than its manifest says"),
+            Failure::TimedOut(after) => RemoteError::Unavailable(format!(
+                "a request timed out after {} ms without progress, at {}",
+                after.as_millis(),
+                self.url
+            )),
             Failure::Other(cause) => RemoteError::Unavailable(format!("{cause}, at {}", self.url)),
         });
         let failure =
@@ -162,10 +184,12 @@ impl Store {
                 }
                 response => response?,
             };
-            // Use a pooled buffer only for a range read that arrives as a stream. A local file needs none, because it
-            // is read in one call. For a whole object, the buffer would have to be allocated at whatever size the
-            // server claims.
-            if !is_range || !matches!(response.payload, GetResultPayload::Stream(_)) {
+            if let GetResultPayload::File(file, _) = response.payload {
+                return read_file(file, response.range).await;
+            }
+            // Use a pooled buffer only for a range read. For a whole object, the buffer would have to be allocated at
+            // whatever size the server claims.
+            if !is_range {
                 return Ok(response.bytes().await?);
             }
             let mut buffer = buffers.take(response.range.end.saturating_sub(response.range.start) as usize);
@@ -194,15 +218,16 @@ impl Store {
         let admitted = self.admit_put(path, bytes);
         let put = async move {
             admitted.map_err(|error| Failure::Other(error.to_string()))?;
-            Ok(objects.put(&location, payload).await?)
+            objects.put(&location, payload).await?;
+            Ok(())
         };
-        self.run(Operation::Put, path, within(self.timeout, put)).await?;
+        self.run(Operation::Put, path, Arc::clone(&self.link).write(bytes, put)).await?;
         self.health.add_bytes(Operation::Put, bytes);
         Ok(())
     }
 
     /// Fault injection hook: lets a simulation fail a write to a filesystem store.
-    fn admit_put(&self, path: &str, bytes: usize) -> std::io::Result<()> {
+    fn admit_put(&self, path: &str, bytes: usize) -> io::Result<()> {
         let Some((environment, (_, own))) = simulation::current().zip(self.directories.as_ref()) else {
             return Ok(());
         };
@@ -311,7 +336,7 @@ impl Store {
             // Remove the tree directly, because `object_store` would leave empty directories and temporary files
             // behind.
             match within(timeout, async { Ok(tokio::fs::remove_dir_all(&local).await) }).await? {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     Err(Failure::Other(format!("cannot remove {}: {error}", local.display())))
                 }
                 _ => Ok(()),
@@ -332,12 +357,23 @@ fn start_runtime() -> Result<Runtime, StoreConfigError> {
         .map_err(|error| StoreConfigError::Client(format!("cannot start its threads: {error}")))
 }
 
-async fn within<T>(
-    timeout: Duration,
-    request: impl Future<Output = Result<T, Failure>>,
-) -> Result<T, Failure> {
-    let timed_out = |_| Err(Failure::Other(format!("a request timed out after {} ms", timeout.as_millis())));
-    tokio::time::timeout(timeout, request).await.unwrap_or_else(timed_out)
+/// Reads a range of a filesystem store's file in steps, so that a slow network filesystem shows progress.
+async fn read_file(mut file: File, range: Range<u64>) -> Result<Bytes, Failure> {
+    let mut content = Vec::with_capacity(range.end.saturating_sub(range.start) as usize);
+    for position in range.clone().step_by(FILE_STEP_BYTES as usize) {
+        let step_bytes = FILE_STEP_BYTES.min(range.end - position);
+        let step = move || {
+            file.seek(SeekFrom::Start(position))?;
+            if (&file).take(step_bytes).read_to_end(&mut content)? < step_bytes as usize {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            io::Result::Ok((file, content))
+        };
+        let read = tokio::task::spawn_blocking(step).await.unwrap_or_else(|error| Err(error.into()));
+        (file, content) = read.map_err(|error| Failure::Other(format!("a read failed ({error})")))?;
+        note_progress();
+    }
+    Ok(content.into())
 }
 
 /// Consumes a stream, applying the timeout to each item. Objects that are deleted concurrently are skipped.
