@@ -25,14 +25,20 @@ pub(crate) struct ControllerFiles {
     folder: Folder,
     /// The metadata directory and the quorum's. Each can be a mount or a link.
     handles: Mutex<[Option<DirectoryHandle>; 2]>,
-    /// `None` in a log directory, where the broker restores `meta.properties`.
+    /// `None` in a log directory, where the broker restores `meta.properties` and the lock file.
     identity: Option<MetaProperties>,
 }
 
 impl ControllerFiles {
-    pub(crate) fn new(path: PathBuf, folder: Folder, identity: Option<MetaProperties>) -> Arc<Self> {
+    pub(crate) fn new(folder: Folder, identity: Option<MetaProperties>) -> Arc<Self> {
+        let path = folder.directory().to_owned();
         let handles = Mutex::new([parent(&path), &path].map(|path| DirectoryHandle::open(path).ok()));
         Arc::new(Self { path, folder, handles, identity })
+    }
+
+    /// Gives up the lock of the metadata directory.
+    pub(crate) fn close(&self) {
+        self.folder.close();
     }
 
     /// Returns whether a file was missing.
@@ -42,10 +48,12 @@ impl ControllerFiles {
     }
 
     pub(crate) fn restore_blocking(&self, if_moved: IfMoved) -> io::Result<bool> {
+        let lock = self.folder.lock()?;
         let directory = parent(&self.path);
         let mut handles = self.handles.lock();
         let [metadata_dir, quorum_dir] = &mut *handles;
         restore_directory(directory, metadata_dir.as_mut(), if_moved)?;
+        self.folder.renew_lock()?;
         restore_directory(&self.path, quorum_dir.as_mut(), IfMoved::Link)?;
 
         let mut restored = self.folder.restore()?;
@@ -56,6 +64,12 @@ impl ControllerFiles {
             restore_directory(directory, metadata_dir.as_mut(), if_moved)?;
             identity.write(directory).map_err(io::Error::other)?;
             restored.push(directory.join("meta.properties"));
+        }
+        // The directory itself is locked meanwhile, so a missing lock file is no reason to keep the controller running.
+        if self.identity.is_some()
+            && let Err(error) = lock.create_file()
+        {
+            tracing::debug!(%error, "cannot restore the lock file of the metadata directory");
         }
         if restored.is_empty() {
             return Ok(false);

@@ -36,7 +36,8 @@ async fn offloaded(home: &Path) -> (Arc<LogManager>, PartitionLog, PathBuf) {
         ballast_bytes: 0,
         ..StorageConfig::default()
     };
-    let manager = LogManager::start(storage).await.unwrap();
+    let locks = storage::DirectoryLocks::acquire(&storage.log_dirs).unwrap();
+    let manager = LogManager::start(locks, storage).await.unwrap();
     let id = TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new("t", 0) };
     let transactional = batches::batch().producer(ProducerId(1), ProducerEpoch(0), 0).transactional().build();
     let marker = batches::marker(false);

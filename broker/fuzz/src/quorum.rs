@@ -21,13 +21,15 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let scratch = super::scratch();
     let voter =
         Voter { listener: "CONTROLLER".into(), host: "localhost".into(), port: 9093, ..Voter::default() };
-    quorum::record_initial_voters(scratch.path(), &BTreeMap::from([(BrokerId(1), voter)])).unwrap();
+    let lock = directory_lock::DirectoryLock::acquire(scratch.path()).unwrap();
+    let folder = quorum::Folder::locked(lock).unwrap();
+    quorum::record_initial_voters(&folder, &BTreeMap::from([(BrokerId(1), voter)])).unwrap();
     vec![
         vec![0, 5, 1, 1, 1, 1, 0],
         vec![1, 1, 0, 3, 0, 0, 0, 7, 0, 1, 1, 0, 2, 7, 7, 7, 0, 2, 2, 1, 1, 1, 0],
         vec![2, 11, 1, 0, 1, 0, 0, 0, 0, 2, 2, 1, 7],
         [&[3], &header(&[])[..]].concat(),
-        [vec![4], fs::read(scratch.path().join(INITIAL_VOTERS)).unwrap()].concat(),
+        [vec![4], fs::read(folder.directory().join(INITIAL_VOTERS)).unwrap()].concat(),
         b"\x0512\n".to_vec(),
         b"\x0612\n".to_vec(),
         vec![3, 0xff, 2, 1, 1, 1, 1, 1, 0],

@@ -33,16 +33,10 @@ pub(crate) mod quorum {
 
     use wire::ids::BrokerId;
 
-    use crate::quorum::{Voter, record_initial_voters, recorded_initial_voters};
+    use crate::quorum::{Voter, recorded_initial_voters};
 
     #[deprecated(note = "renamed to `ApplyResult`")]
     pub use crate::quorum::ApplyResult as Verdict;
-
-    /// The former name of [`record_initial_voters`].
-    #[deprecated(note = "renamed to `record_initial_voters`")]
-    pub fn record_founders(log_dir: &Path, voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
-        record_initial_voters(log_dir, voters)
-    }
 
     /// The former name of [`recorded_initial_voters`].
     #[deprecated(note = "renamed to `recorded_initial_voters`")]

@@ -5,18 +5,18 @@
 //! from the files.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use std::{fs, io};
 
 use bytes::Bytes;
+use directory_lock::DirectoryLock;
 use metadata::quorum::{
     CallError, Disk, DiskFile, Folder, Member, QuorumConfig, StartError, Transport, Voter, verify,
 };
 use tempfile::TempDir;
-use wire::ids::BrokerId;
+use wire::ids::{BrokerId, QUORUM_DIRECTORY};
 
 const VERSIONS: [u8; 2] = [1, 2];
 
@@ -60,9 +60,9 @@ impl DiskFile for Full<Box<dyn DiskFile>> {
     }
 }
 
-fn fixture(version: u8) -> (TempDir, PathBuf) {
+fn fixture(version: u8) -> (TempDir, Folder) {
     let parent = tempfile::tempdir().unwrap();
-    let directory = parent.path().join("quorum");
+    let directory = parent.path().join(QUORUM_DIRECTORY);
     fs::create_dir(&directory).unwrap();
     for file in
         fs::read_dir(format!("{}/tests/fixtures/quorum-v{version}", env!("CARGO_MANIFEST_DIR"))).unwrap()
@@ -72,11 +72,12 @@ fn fixture(version: u8) -> (TempDir, PathBuf) {
         bytes.resize(64 << 10, 0);
         fs::write(directory.join(file.file_name()), bytes).unwrap();
     }
-    (parent, directory)
+    let folder = Folder::locked(DirectoryLock::acquire(parent.path()).unwrap()).unwrap();
+    (parent, folder)
 }
 
-async fn start(directory: &Path, writes: i64) -> Result<Arc<Member>, StartError> {
-    let disk = Arc::new(Full(Folder::new(directory), Arc::new(writes.into())));
+async fn start(folder: &Folder, writes: i64) -> Result<Arc<Member>, StartError> {
+    let disk = Arc::new(Full(folder.clone(), Arc::new(writes.into())));
     let config = QuorumConfig {
         id: BrokerId(1),
         disk,
@@ -87,26 +88,26 @@ async fn start(directory: &Path, writes: i64) -> Result<Arc<Member>, StartError>
     Member::start(config, BTreeMap::new(), NoPeers).await
 }
 
-async fn assert_whole(directory: &Path) {
-    let member = start(directory, i64::MAX).await.unwrap();
+async fn assert_whole(folder: &Folder) {
+    let member = start(folder, i64::MAX).await.unwrap();
     member.leadership().wait_for(|leadership| leadership.active).await.unwrap();
     let image = Arc::clone(&member.log().committed().borrow().image);
     assert!(["before", "after", "last"].iter().all(|topic| image.topic(topic).is_some()));
     member.stop().await;
-    assert_eq!(verify(directory), []);
+    assert_eq!(verify(folder.directory()), []);
 }
 
 #[tokio::test]
 async fn every_version_opens_on_a_full_disk_after_a_kill_at_any_write() {
     for version in VERSIONS {
         for writes in 0.. {
-            let (_parent, directory) = fixture(version);
-            assert_eq!(verify(&directory), []);
-            let started = start(&directory, writes).await;
+            let (_parent, folder) = fixture(version);
+            assert_eq!(verify(folder.directory()), []);
+            let started = start(&folder, writes).await;
             if let Ok(member) = &started {
                 member.stop().await;
             }
-            assert_whole(&directory).await;
+            assert_whole(&folder).await;
             if started.is_ok() {
                 break;
             }
@@ -135,14 +136,14 @@ async fn damage_is_an_error_that_names_the_file() {
     ];
     for version in VERSIONS {
         for (name, edit, expected) in cases {
-            let (_parent, directory) = fixture(version);
-            let path = directory.join(name);
+            let (_parent, folder) = fixture(version);
+            let path = folder.directory().join(name);
             let mut bytes = fs::read(&path).unwrap();
             edit(&mut bytes);
             fs::write(&path, &bytes).unwrap();
-            let files: Vec<_> = verify(&directory).into_iter().map(|problem| problem.file).collect();
+            let files: Vec<_> = verify(folder.directory()).into_iter().map(|problem| problem.file).collect();
             assert_eq!(files, [path.as_path()], "version {version}: {expected}");
-            let error = start(&directory, i64::MAX).await.err().unwrap().to_string();
+            let error = start(&folder, i64::MAX).await.err().unwrap().to_string();
             assert!(error.contains(name) && error.contains(expected), "version {version}: {error}");
             assert!(fs::read(&path).unwrap() == bytes);
         }

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use metadata::quorum;
+use storage::DirectoryLocks;
 use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY, random_uuid, uuid_to_string};
 
-use super::format::{force, lost_metadata};
+use super::format::{force, lock_for_writing, lost_metadata};
 use super::{run_node, server, single_node};
 use crate::config::{self, Properties};
 use crate::node::{Node, StartError};
@@ -70,10 +71,12 @@ impl Dev {
         let properties = self.properties(directory)?;
         // Validate the configuration before writing anything to the data directory.
         server::report("the configuration", config::review_properties(&properties))?;
-        check_metadata(directory, self.force_new_quorum)?;
-        format(directory)?;
+        let locks = DirectoryLocks::acquire(&[directory.to_owned()])?;
+        check_metadata(&locks, directory, self.force_new_quorum)?;
+        format(&locks, directory)?;
         let kept = self.data_dir.as_deref();
-        let result = run_node(properties, |node| greet(node, self.advertise.as_ref(), kept)).await;
+        let result =
+            run_node(properties, Some(locks), |node| greet(node, self.advertise.as_ref(), kept)).await;
         // If the metadata is lost, give recovery advice that fits `plimsoll dev`. The advice in the original error
         // needs a server.properties file, which this command does not have.
         if let Some(StartError::Quorum(quorum::StartError::Lost(loss))) =
@@ -136,7 +139,7 @@ fn advertised_address(text: &str) -> anyhow::Result<(String, u16)> {
 
 /// Fails if the directory has lost its metadata, unless `--force-new-quorum` is given. The flag never replaces
 /// intact metadata, because it is easily repeated by accident from the shell history.
-fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
+fn check_metadata(locks: &DirectoryLocks, directory: &Path, is_forced: bool) -> anyhow::Result<()> {
     let directories = [directory.to_owned()];
     let metadata = directory.join(QUORUM_DIRECTORY);
     match lost_metadata(&directories, &metadata)? {
@@ -145,7 +148,7 @@ fn check_metadata(directory: &Path, is_forced: bool) -> anyhow::Result<()> {
         _ if quorum::is_intact(&metadata) => {
             bail!("{} is intact: start without --force-new-quorum", metadata.display())
         }
-        _ => force(&directories, &metadata),
+        _ => force(locks, &directories, directory),
     }
 }
 
@@ -166,14 +169,14 @@ fn greet(node: &Node, advertised: Option<&(String, u16)>, kept: Option<&Path>) {
 }
 
 /// Writes `meta.properties` to a new directory.
-fn format(directory: &Path) -> anyhow::Result<()> {
+fn format(locks: &DirectoryLocks, directory: &Path) -> anyhow::Result<()> {
     if storage::MetaProperties::read(directory)?.is_none() {
         let identity = storage::MetaProperties {
             cluster_id: uuid_to_string(random_uuid()),
             node_id: NODE,
             directory_id: Some(DirectoryId::random()),
         };
-        identity.format(directory)?;
+        identity.format(&lock_for_writing(locks, directory)?)?;
     }
     Ok(())
 }

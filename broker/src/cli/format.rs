@@ -9,21 +9,22 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use directory_lock::DirectoryLock;
 use metadata::quorum::migration::Owner;
 use metadata::quorum::{
-    RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_initial_voters,
+    Folder, RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_initial_voters,
     recorded_initial_voters,
 };
 use security::sasl::{Secret, parse_scram_argument};
-use storage::MetaProperties;
+use storage::{DirectoryLocks, MetaProperties};
 use uuid::Uuid;
-use wire::ids::{BrokerId, DirectoryId};
+use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY};
 use wire::records::metadata::UserScramCredentialRecord;
 
 use crate::api::controller::PriorState;
 use crate::config::{self, BrokerConfig, NodeConfig, metadata_dir};
 use crate::credentials::bootstrap;
-use crate::node::{InitialVotersError, advertised_address, directories, quorum_path};
+use crate::node::{InitialVotersError, advertised_address, directories, lock_directories, quorum_path};
 use features::Features;
 
 /// Prepares a node's log directories for a cluster, with the flags of `kafka-storage format`.
@@ -78,6 +79,27 @@ struct Quorum {
 impl Format {
     pub(super) fn run(self) -> anyhow::Result<()> {
         let config = BrokerConfig::read(&config::load(&self.config, &[])?)?;
+        match lock_directories(&config, &NodeConfig::read(&config)?) {
+            Ok(locks) => self.run_with(&locks),
+            // Provisioning scripts repeat `format --ignore-formatted` while the node runs.
+            Err(in_use) if self.is_done(&config) => {
+                println!("{} is formatted and in use, and is left as it is", in_use.0.display());
+                Ok(())
+            }
+            Err(in_use) => Err(in_use.into()),
+        }
+    }
+
+    /// Whether every directory is accepted as formatted, and no new quorum is to be forced.
+    fn is_done(&self, config: &BrokerConfig) -> bool {
+        let is_accepted =
+            |directory: &PathBuf| matches!(self.identity(directory, BrokerId(config.node_id)), Ok(Some(_)));
+        !self.force_new_quorum && directories(config).iter().all(is_accepted)
+    }
+
+    /// Formats the directories, which the caller has locked.
+    pub(super) fn run_with(self, locks: &DirectoryLocks) -> anyhow::Result<()> {
+        let config = BrokerConfig::read(&config::load(&self.config, &[])?)?;
         let node_id = BrokerId(config.node_id);
         let node = NodeConfig::read(&config)?;
         let initial_voters = self.quorum.initial_voters(node_id, &node)?;
@@ -109,7 +131,7 @@ impl Format {
                 check_directory_id(initial_voters, identity)?;
             }
             check_stopped_controller(&node)?;
-            force(&directories(&config), &quorum)?;
+            force(locks, &directories(&config), &metadata_dir(&config))?;
         } else if node.is_controller {
             let is_alone = initial_voters
                 .as_ref()
@@ -117,6 +139,7 @@ impl Format {
             check_bootstrap(&directories(&config), &quorum, is_alone)?;
         }
 
+        let metadata_lock = lock_for_writing(locks, &metadata_dir(&config))?;
         add_users(&users, &config, &node)?;
         if !levels.is_empty() {
             let directory = metadata_dir(&config);
@@ -134,11 +157,11 @@ impl Format {
             if let Some(initial_voters) =
                 initial_voters.clone().filter(|_| directory == metadata_dir(&config))
             {
-                record(initial_voters, &quorum, &mut identity, is_new)?;
+                record(initial_voters, &Folder::locked(metadata_lock.clone())?, &mut identity, is_new)?;
             }
             // Write `meta.properties` last, so that an interrupted run formats the directory again.
             if is_new {
-                identity.format(&directory)?;
+                identity.format(&lock_for_writing(locks, &directory)?)?;
                 println!("formatted {} for cluster {}", directory.display(), self.cluster_id);
             }
         }
@@ -212,6 +235,13 @@ impl Quorum {
     }
 }
 
+/// Creates a directory and its lock file if they are missing, and returns its lock.
+pub(super) fn lock_for_writing(locks: &DirectoryLocks, directory: &Path) -> anyhow::Result<DirectoryLock> {
+    let lock = locks.get_or_create(directory)?;
+    lock.create_file_unless_full()?;
+    Ok(lock)
+}
+
 /// Saves the `--add-scram` users in a controller's metadata directory. The controller needs them to write a new
 /// cluster's first metadata, or to authenticate while joining a quorum. On a broker-only node this only prints a
 /// notice.
@@ -265,6 +295,7 @@ fn check_bootstrap(directories: &[PathBuf], quorum: &Path, is_alone: bool) -> an
     Ok(())
 }
 
+/// Releases up to 0.3.0 do not lock a directory that holds only metadata, so their port is the only sign of them.
 fn check_stopped_controller(node: &NodeConfig) -> anyhow::Result<()> {
     if !node.is_controller {
         bail!("--force-new-quorum is only allowed where process.roles has controller");
@@ -284,7 +315,12 @@ pub(super) fn bound_controller_address(node: &NodeConfig) -> Option<String> {
 
 /// Carries out `--force-new-quorum`. Refuses if the metadata still exists, in Apache Kafka's format or in another
 /// directory.
-pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()> {
+pub(super) fn force(
+    locks: &DirectoryLocks,
+    directories: &[PathBuf],
+    metadata_dir: &Path,
+) -> anyhow::Result<()> {
+    let quorum = &metadata_dir.join(QUORUM_DIRECTORY);
     match PriorState::find(directories, quorum) {
         Some(PriorState::KafkaMetadata(folder)) => return Err(InitialVotersError::Kafkas { folder }.into()),
         Some(PriorState::MetadataElsewhere(other)) => {
@@ -295,7 +331,8 @@ pub(super) fn force(directories: &[PathBuf], quorum: &Path) -> anyhow::Result<()
         }
         _ => {}
     }
-    let backup = force_new_quorum(quorum).with_context(|| format!("cannot prepare {}", quorum.display()))?;
+    let folder = Folder::locked(locks.get_or_create(metadata_dir)?)?;
+    let backup = force_new_quorum(&folder).with_context(|| format!("cannot prepare {}", quorum.display()))?;
     if let Some(backup) = backup {
         println!("moved the old quorum files to {}", backup.display());
     }
@@ -324,10 +361,11 @@ fn check_directory_id(
 /// Records the initial voters, unless they are already known.
 fn record(
     mut initial_voters: BTreeMap<BrokerId, Voter>,
-    quorum: &Path,
+    folder: &Folder,
     identity: &mut MetaProperties,
     is_new: bool,
 ) -> anyhow::Result<()> {
+    let quorum = folder.directory();
     let place = || format!("cannot record the initial voters in {}", quorum.display());
     if !is_new && (has_begun(quorum) || recorded_initial_voters(quorum).with_context(place)?.is_some()) {
         return Ok(());
@@ -349,7 +387,7 @@ fn record(
         }
     }
     check_directory_id(&initial_voters, identity)?;
-    record_initial_voters(quorum, &initial_voters).with_context(place)
+    record_initial_voters(folder, &initial_voters).with_context(place)
 }
 
 fn initial_controller(text: &str) -> Result<(BrokerId, Voter), &'static str> {

@@ -27,18 +27,20 @@ mod status;
 mod strays;
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use admin::commands::{
     AclCommand, ConfigCommand, GroupCommand, PartitionCommand, TopicCommand, TransactionCommand, UserCommand,
 };
 use clap::{CommandFactory as _, Parser, Subcommand};
 use sd_notify::NotifyState;
+use storage::DirectoryLocks;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Properties;
 use crate::memory::BUDGET;
-use crate::node::Node;
+use crate::node::{Node, Prepared};
 use noun::Noun;
 
 /// A Kafka-compatible broker that stays up when its disks fill.
@@ -237,7 +239,11 @@ fn raise_file_limit() {
 
 /// Runs a node until it receives a stop signal, and then waits until it is safe to shut down. A second signal skips
 /// the wait. A signal during the shutdown itself exits the process at once.
-async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow::Result<()> {
+async fn run_node(
+    properties: Properties,
+    locks: Option<Arc<DirectoryLocks>>,
+    started: impl FnOnce(&Node),
+) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut stop_signal = async move || {
@@ -257,7 +263,7 @@ async fn run_node(properties: Properties, started: impl FnOnce(&Node)) -> anyhow
         stopping.cancel();
         stop_signal().await;
     };
-    let starting = Node::start_unless(properties, stopping.cancelled());
+    let starting = Node::start_prepared(properties, Prepared { locks }, stopping.cancelled());
     let Some(node) = unless_signalled(starting, second_signal).await?? else { return Ok(()) };
     started(&node);
     notify_systemd(NotifyState::Ready);

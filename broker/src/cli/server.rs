@@ -22,7 +22,7 @@ impl Server {
     pub(super) async fn run(self) -> anyhow::Result<()> {
         let properties = load_checked(&self.properties, &self.overrides)?;
         program_files::watch(&self.properties);
-        run_node(properties, |_| {}).await
+        run_node(properties, None, |_| {}).await
     }
 }
 

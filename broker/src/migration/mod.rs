@@ -6,8 +6,9 @@ mod stopped;
 
 use std::path::PathBuf;
 
+use directory_lock::LockError;
 use metadata::quorum::migration::{Handover, MigrationError, Owner, finish_interrupted, is_interrupted};
-use storage::{FileError, MetaPropertiesError};
+use storage::{DirectoryLocks, FileError, MetaPropertiesError};
 use wire::ids::BrokerId;
 
 pub(crate) use findings::{Finding, oldest_kafka, prepare_export, prepare_import};
@@ -29,8 +30,8 @@ pub(crate) enum MoveError {
     OtherNode { path: PathBuf, found: BrokerId, configured: BrokerId },
     #[error("{} belongs to cluster {found}, but the metadata to cluster {expected}", path.display())]
     OtherCluster { path: PathBuf, found: String, expected: String },
-    #[error("{0} is in use: stop the node first")]
-    Running(String),
+    #[error(transparent)]
+    Lock(#[from] LockError),
     #[error("{0}")]
     Blocked(String),
     #[error(
@@ -46,17 +47,20 @@ pub(crate) enum MoveError {
 /// directory in which Kafka's original files are kept.
 pub(crate) fn import(node: &Stopped, handover: &Handover) -> Result<PathBuf, MoveError> {
     let file_bytes = Room::plan(&node.directory, handover.footprint())?.make()?;
-    Ok(handover.import(&node.directory.quorum, file_bytes)?)
+    Ok(handover.import(&node.folder, file_bytes)?)
 }
 
 /// Imports Kafka's metadata log if this node is the only voter. With several voters it is not imported, because
 /// another voter's log may be newer.
-pub(crate) fn import_if_sole_voter(directory: MetadataDirectory) -> Result<(), MoveError> {
+pub(crate) fn import_if_sole_voter(
+    directory: MetadataDirectory,
+    locks: &DirectoryLocks,
+) -> Result<(), MoveError> {
     if directory.owner() != Some(Owner::Kafka) && !is_interrupted(&directory.quorum) {
         return Ok(());
     }
-    let stopped = Stopped::lock(directory)?;
-    finish_interrupted(&stopped.directory.quorum)?;
+    let stopped = Stopped::new(directory, locks)?;
+    finish_interrupted(&stopped.folder)?;
     if stopped.directory.owner() != Some(Owner::Kafka) {
         return Ok(());
     }

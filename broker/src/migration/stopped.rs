@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use metadata::quorum::Voter;
+use directory_lock::{DirectoryLock, LockError};
 use metadata::quorum::migration::{Owner, SavedLog};
-use storage::{DirectoryLock, MetaProperties};
+use metadata::quorum::{Folder, Voter};
+use storage::{DirectoryLocks, MetaProperties};
 use uuid::Uuid;
 use wire::ids::{BrokerId, QUORUM_DIRECTORY};
 
@@ -93,16 +94,21 @@ impl MetadataDirectory {
 #[derive(Debug)]
 pub(crate) struct Stopped {
     pub(crate) directory: MetadataDirectory,
-    _locks: Vec<DirectoryLock>,
+    pub(crate) folder: Folder,
+    _log_dirs: Vec<DirectoryLock>,
 }
 
 impl Stopped {
-    pub(crate) fn lock(directory: MetadataDirectory) -> Result<Self, MoveError> {
-        let own = (!directory.log_dirs.contains(&directory.path)).then_some(&directory.path);
-        let lock = |path: &PathBuf| {
-            DirectoryLock::acquire(path)?.ok_or_else(|| MoveError::Running(path.display().to_string()))
-        };
-        let locks = directory.log_dirs.iter().chain(own).filter(|path| path.is_dir()).map(lock);
-        Ok(Self { _locks: locks.collect::<Result<_, _>>()?, directory })
+    pub(crate) fn new(directory: MetadataDirectory, locks: &DirectoryLocks) -> Result<Self, MoveError> {
+        directory.identity()?;
+        let folder = Folder::locked(locks.get(&directory.path)?)?;
+        // A migration changes only the log directories that are formatted.
+        let formatted =
+            directory.log_dirs.iter().filter(|path| matches!(MetaProperties::read(path), Ok(Some(_))));
+        let log_dirs = formatted.map(|path| {
+            let lock = locks.get(path)?;
+            lock.create_file_unless_full().map(|()| lock)
+        });
+        Ok(Self { _log_dirs: log_dirs.collect::<Result<_, LockError>>()?, directory, folder })
     }
 }

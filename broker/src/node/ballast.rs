@@ -4,14 +4,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
+use directory_lock::DirectoryLock;
 use parking_lot::Mutex;
-use storage::LogManager;
+use storage::{DirectoryLocks, LogManager};
 
 use crate::api::controller::LogDirectories;
 
 #[derive(Debug)]
 enum Directories {
-    Closed(Vec<PathBuf>),
+    Closed(Vec<PathBuf>, Weak<DirectoryLocks>),
     Opening,
     Open(Weak<LogManager>),
 }
@@ -21,11 +22,11 @@ enum Directories {
 pub(super) struct SharedBallast(Arc<Mutex<Directories>>);
 
 impl SharedBallast {
-    pub(super) fn new(log_dirs: Vec<PathBuf>) -> Self {
-        Self(Arc::new(Mutex::new(Directories::Closed(log_dirs))))
+    pub(super) fn new(log_dirs: Vec<PathBuf>, locks: &Arc<DirectoryLocks>) -> Self {
+        Self(Arc::new(Mutex::new(Directories::Closed(log_dirs, Arc::downgrade(locks)))))
     }
 
-    /// Stops releasing ballast until `opened` is called. Call this before the broker locks its log directories.
+    /// Stops releasing ballast until `opened` is called. Call this before the broker opens its log directories.
     pub(super) fn begin_opening(&self) {
         *self.0.lock() = Directories::Opening;
     }
@@ -39,19 +40,20 @@ impl LogDirectories for SharedBallast {
     fn needed_bytes_at(&self, path: &Path) -> u64 {
         let logs = match &*self.0.lock() {
             Directories::Open(logs) => logs.upgrade(),
-            Directories::Closed(_) | Directories::Opening => None,
+            Directories::Closed(..) | Directories::Opening => None,
         };
         logs.map_or(0, |logs| logs.needed_bytes_at(path))
     }
 
     fn release_ballast(&self, path: &Path, cause: &str) -> bool {
         let logs = match &*self.0.lock() {
-            Directories::Closed(log_dirs) => {
+            Directories::Closed(log_dirs, locks) => {
+                let Some(locks) = locks.upgrade() else { return false };
                 // The broker has not opened its log directories yet. Release the ballast (reserved disk space) of all
                 // that share the full filesystem with `path`, not just the first, so that they all start in the
                 // saturated (disk full) state.
-                return log_dirs.iter().filter(|directory| release_closed(directory, path, cause)).count()
-                    > 0;
+                let locked = log_dirs.iter().filter_map(|directory| locks.get(directory).ok());
+                return locked.filter(|lock| release_closed(lock, path, cause)).count() > 0;
             }
             Directories::Opening => None,
             Directories::Open(logs) => logs.upgrade(),
@@ -60,9 +62,9 @@ impl LogDirectories for SharedBallast {
     }
 }
 
-fn release_closed(directory: &Path, beside: &Path, cause: &str) -> bool {
-    let path = directory.display();
-    let released = storage::release_ballast(directory, beside);
+fn release_closed(lock: &DirectoryLock, beside: &Path, cause: &str) -> bool {
+    let path = lock.path().display();
+    let released = storage::release_ballast(lock, beside);
     match &released {
         Ok(true) => tracing::warn!(%path, cause, "released the ballast of a log directory for the quorum"),
         Ok(false) => {}

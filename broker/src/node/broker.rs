@@ -1,23 +1,24 @@
 //! Starts and stops the broker of a node that has the broker role.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use storage::{LogConfig, LogManager};
+use storage::{DirectoryLocks, LogConfig, LogManager};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use wire::ids::BrokerId;
 
-use super::known_directories::{self, KnownDirectories};
+use super::known_directories::KnownDirectories;
 use super::listeners::{self, Listeners};
 use super::{
     ServedMetrics, SharedBallast, StartError, advertised, directories, health, settings, settings_watch,
 };
 use crate::api::broker::Broker;
 use crate::api::policy::Authorization;
-use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, log_dirs, not_a_directory};
+use crate::config::{BrokerConfig, ConfigError, Levels, NodeConfig, Properties, not_a_directory};
 use crate::controller_files::ControllerFiles;
 use crate::coordinators::{CoordinatorConfig, Coordinators};
 use crate::lifecycle::{BrokerStatus, Lifecycle, LifecycleConfig};
@@ -45,6 +46,9 @@ pub(super) struct Parts {
     pub(super) controller_files: Option<Arc<ControllerFiles>>,
     pub(super) security: Arc<NodeSecurity>,
     pub(super) ballast: SharedBallast,
+    pub(super) locks: Arc<DirectoryLocks>,
+    /// The log directories that no broker had formatted or opened before this start.
+    pub(super) blank_directories: Vec<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -69,8 +73,18 @@ impl RunningBroker {
         metrics: &ServedMetrics,
         cancel: &CancellationToken,
     ) -> Result<Option<(Vec<(String, SocketAddr)>, Self)>, StartError> {
-        let Parts { config, node, cluster_id, properties, controllers, controller_files, security, ballast } =
-            parts;
+        let Parts {
+            config,
+            node,
+            cluster_id,
+            properties,
+            controllers,
+            controller_files,
+            security,
+            ballast,
+            locks,
+            blank_directories,
+        } = parts;
         if let Some(unknown) = not_a_directory(&config, &config.cordoned_log_dirs.join(",")) {
             return Err(ConfigError::new(
                 "cordoned.log.dirs",
@@ -86,8 +100,7 @@ impl RunningBroker {
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
 
         metrics.starting("loading the log directories");
-        let blank_directories = known_directories::blank(&log_dirs(&config));
-        let logs = open_logs(&config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
+        let logs = open_logs(locks, &config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
         let known_directories = KnownDirectories::update(directories(&config), &blank_directories);
         if cancel.is_cancelled() {
             logs.stop(logs.last_epoch()).await;
@@ -252,6 +265,7 @@ impl RunningBroker {
 
 /// Opens the log directories, and applies the static settings to them.
 async fn open_logs(
+    locks: Arc<DirectoryLocks>,
     config: &BrokerConfig,
     levels: &Levels,
     cluster_id: &str,
@@ -261,7 +275,7 @@ async fn open_logs(
     let storage = settings::storage(config, cluster_id, defaults);
     let with_logs = settings::ballast_failure_with_logs(&levels.file, &storage);
     ballast.begin_opening();
-    let logs = LogManager::start_limited(storage, with_logs, BUDGET.open_logs_max()).await?;
+    let logs = LogManager::start_limited(locks, storage, with_logs, BUDGET.open_logs_max()).await?;
     ballast.opened(&logs);
 
     logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));

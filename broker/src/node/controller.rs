@@ -9,7 +9,7 @@ use metadata::quorum::migration::lock_out_kafka;
 use metadata::quorum::{
     self, Folder, StartOptions, Voter, forced_quorum, has_begun, recorded_initial_voters,
 };
-use storage::MetaProperties;
+use storage::{DirectoryLocks, MetaProperties};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
@@ -84,6 +84,7 @@ pub(super) struct Shared<'a> {
     pub(super) security: &'a Arc<NodeSecurity>,
     pub(super) metrics: &'a ServedMetrics,
     pub(super) ballast: &'a SharedBallast,
+    pub(super) locks: &'a Arc<DirectoryLocks>,
 }
 
 /// A running controller and its listeners.
@@ -103,7 +104,7 @@ impl RunningController {
         properties: &Properties,
         shared: Shared<'_>,
     ) -> Result<Self, StartError> {
-        let Shared { admission, security, metrics, ballast } = shared;
+        let Shared { admission, security, metrics, ballast, locks } = shared;
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let listeners = bind_all(&node.controller_listeners, config, security, &levels).await?;
         let addresses: Vec<_> =
@@ -111,11 +112,10 @@ impl RunningController {
 
         let directory = metadata_dir(config);
         let folder = quorum_path(config);
-        import_if_sole_voter(config, node)
+        import_if_sole_voter(config, node, locks)
             .await
             .map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
-        let found = MetaProperties::read(&directory)?.or_else(|| rebuild_identity(config, cluster_id));
-        let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
+        let found = MetaProperties::read(&directory)?;
         let mut options = start_options(config)?;
         if found.is_none() && !has_begun(&folder) {
             return Err(
@@ -123,6 +123,11 @@ impl RunningController {
             );
         }
 
+        let lock = locks.get(&directory)?;
+        let is_log_directory = node.is_broker && log_dirs(config).iter().any(|path| lock.at(path).is_some());
+        let quorum_folder = Folder::locked(lock)?;
+        let found = found.or_else(|| rebuild_identity(config, cluster_id));
+        let identity = found.as_ref().and_then(|found| found.directory_id).unwrap_or_default();
         let voters = initial_voters(config, node, &addresses, identity.0, &mut options)?;
         let own = listeners.first().filter(|_| node.voters.is_empty()).map(|listener| {
             let AdvertisedListener { name: listener, host, port, .. } = advertised(node, listener);
@@ -144,20 +149,18 @@ impl RunningController {
             ))
             .into());
         }
-        let made = Folder::create(folder.clone());
-        made.map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
+        quorum_folder.create().map_err(|source| StartError::Folder { folder: folder.clone(), source })?;
         if let Err(error) = lock_out_kafka(&folder) {
             tracing::warn!(%error, "cannot create the file that keeps Apache Kafka from starting on this directory");
         }
 
         let settings = ControllerSettings {
             cluster_id: cluster_id.to_owned(),
-            folder,
+            folder: quorum_folder,
             voters,
             own,
             properties: properties.clone(),
         };
-        let is_log_directory = node.is_broker && log_dirs(config).contains(&directory);
         let services = NodeServices {
             identity: if is_log_directory { None } else { found },
             security: Some(Arc::clone(security)),
@@ -224,9 +227,14 @@ fn static_voter(
 }
 
 /// Imports an existing Apache Kafka metadata log, if this node is the only voter of its quorum.
-async fn import_if_sole_voter(config: &BrokerConfig, node: &NodeConfig) -> std::io::Result<()> {
-    let directory = MetadataDirectory::of(config, node);
-    tokio::task::spawn_blocking(move || migration::import_if_sole_voter(directory)).await?.map_err(|error| {
+async fn import_if_sole_voter(
+    config: &BrokerConfig,
+    node: &NodeConfig,
+    locks: &Arc<DirectoryLocks>,
+) -> std::io::Result<()> {
+    let (directory, locks) = (MetadataDirectory::of(config, node), Arc::clone(locks));
+    let import = move || migration::import_if_sole_voter(directory, &locks);
+    tokio::task::spawn_blocking(import).await?.map_err(|error| {
         std::io::Error::other(format!(
             "cannot import the metadata log of an Apache Kafka controller: {error}"
         ))

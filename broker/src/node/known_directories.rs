@@ -37,8 +37,9 @@ fn read(directory: &Path) -> String {
 
 /// The log directories that no broker has formatted or opened.
 pub(super) fn blank(log_dirs: &[PathBuf]) -> Vec<PathBuf> {
-    let is_blank =
-        |path: &&PathBuf| matches!(MetaProperties::read(path), Ok(None)) && !path.join(".lock").exists();
+    let is_blank = |path: &&PathBuf| {
+        matches!(MetaProperties::read(path), Ok(None)) && !path.join(directory_lock::FILE).exists()
+    };
     log_dirs.iter().filter(is_blank).cloned().collect()
 }
 

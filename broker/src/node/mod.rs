@@ -16,7 +16,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use storage::{MetaProperties, MetaPropertiesError};
+use directory_lock::{DirectoryLock, InUse, LockError};
+use storage::{DirectoryLocks, MetaProperties, MetaPropertiesError};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{
@@ -45,6 +46,9 @@ pub enum StartError {
     /// The configuration is not valid.
     #[error(transparent)]
     Config(#[from] ConfigError),
+    /// Another process uses one of the node's directories, or the metadata directory cannot be locked.
+    #[error(transparent)]
+    Lock(#[from] LockError),
     /// An address cannot be listened on.
     #[error(transparent)]
     Listener(#[from] ListenerError),
@@ -97,6 +101,15 @@ pub struct Node {
     controller: Option<RunningController>,
     broker: Option<RunningBroker>,
     metrics: ServedMetrics,
+    /// Each store holds the lock of its own directory. A node that is only a broker has none in `metadata.log.dir`.
+    _metadata_lock: Option<DirectoryLock>,
+}
+
+/// What a command has prepared for the start of its node.
+#[derive(Default)]
+pub(crate) struct Prepared {
+    /// The result of [`lock_directories`], if the command has written to the directories.
+    pub(crate) locks: Option<Arc<DirectoryLocks>>,
 }
 
 impl Node {
@@ -106,7 +119,7 @@ impl Node {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(properties: Properties) -> Result<Self, StartError> {
-        Self::start_until(properties, &CancellationToken::new()).await
+        Self::start_until(properties, Prepared::default(), &CancellationToken::new()).await
     }
 
     /// Like [`Self::start`], but if `signal` completes first, stops what has started and returns `None`. Dropping a
@@ -118,8 +131,17 @@ impl Node {
         properties: Properties,
         signal: impl Future,
     ) -> Result<Option<Self>, StartError> {
+        Self::start_prepared(properties, Prepared::default(), signal).await
+    }
+
+    /// [`Self::start_unless`], for a command.
+    pub(crate) async fn start_prepared(
+        properties: Properties,
+        prepared: Prepared,
+        signal: impl Future,
+    ) -> Result<Option<Self>, StartError> {
         let cancel = CancellationToken::new();
-        let mut starting = Box::pin(Self::start_until(properties, &cancel));
+        let mut starting = Box::pin(Self::start_until(properties, prepared, &cancel));
         tokio::select! {
             biased;
             _ = signal => cancel.cancel(),
@@ -134,18 +156,30 @@ impl Node {
     }
 
     /// Once `cancel` is cancelled, this may return a node that serves no clients.
-    async fn start_until(properties: Properties, cancel: &CancellationToken) -> Result<Self, StartError> {
+    async fn start_until(
+        properties: Properties,
+        prepared: Prepared,
+        cancel: &CancellationToken,
+    ) -> Result<Self, StartError> {
         let began_at = Instant::now();
         check_enforced(&properties)?;
         let config = BrokerConfig::read(&properties)?;
         config.pressure.check()?;
         let node = NodeConfig::read(&config)?;
 
-        let metrics = ServedMetrics::start(&config).await?;
+        // The probes must answer even if a disk hangs. A second process is told of the directory, not of their port.
+        let metrics = ServedMetrics::start(&config).await;
+        let locks =
+            prepared.locks.map_or_else(|| lock_directories(&config, &node), Ok).map_err(LockError::from)?;
+        let metrics = metrics?;
+
         let cluster_id = cluster_id(&config)?.ok_or(StartError::Unformatted)?;
         if node.is_broker {
             known_directories::check(&log_dirs(&config), &directories(&config), &cluster_id)?;
         }
+        let own_log_dirs = if node.is_broker { log_dirs(&config) } else { Vec::new() };
+        let blank_directories = known_directories::blank(&own_log_dirs);
+        let metadata_lock = if node.is_controller { None } else { locks.get(&metadata_dir(&config)).ok() };
 
         let levels = Levels { file: properties.clone(), ..Levels::default() };
         let security = NodeSecurity::load(&levels, &config, &node).await?;
@@ -160,7 +194,7 @@ impl Node {
             metrics.add(AdmissionCollector(Arc::clone(&controller_admission)));
         }
 
-        let ballast = SharedBallast::new(if node.is_broker { log_dirs(&config) } else { Vec::new() });
+        let ballast = SharedBallast::new(own_log_dirs, &locks);
         let mut controller = None;
         if node.is_controller {
             metrics.starting("loading the metadata log");
@@ -169,6 +203,7 @@ impl Node {
                 security: &security,
                 metrics: &metrics,
                 ballast: &ballast,
+                locks: &locks,
             };
             let started = RunningController::start(&config, &node, &cluster_id, &properties, shared);
             controller = Some(started.await?);
@@ -187,12 +222,21 @@ impl Node {
                 controller_files: controller.as_ref().map(|running| Arc::clone(&running.controller.files)),
                 security,
                 ballast,
+                locks,
+                blank_directories,
             };
-            if let Some((listening, running)) =
-                RunningBroker::start(parts, admission, &metrics, cancel).await?
-            {
-                addresses.splice(0..0, listening);
-                broker = Some(running);
+            match RunningBroker::start(parts, admission, &metrics, cancel).await {
+                Ok(Some((listening, running))) => {
+                    addresses.splice(0..0, listening);
+                    broker = Some(running);
+                }
+                Ok(None) => {}
+                Err(error) => {
+                    if let Some(controller) = controller {
+                        controller.stop().await;
+                    }
+                    return Err(error);
+                }
             }
         }
 
@@ -200,7 +244,7 @@ impl Node {
             metrics.started(controller.as_ref(), broker.as_ref());
             tracing::info!(cluster = cluster_id, listeners = ?addresses, took = ?began_at.elapsed(), "started");
         }
-        Ok(Self { cluster_id, addresses, controller, broker, metrics })
+        Ok(Self { cluster_id, addresses, controller, broker, metrics, _metadata_lock: metadata_lock })
     }
 
     /// The cluster that the node belongs to.
@@ -273,6 +317,17 @@ pub fn directories(config: &BrokerConfig) -> Vec<PathBuf> {
         directories.push(metadata);
     }
     directories
+}
+
+/// Locks the directories that a node's roles use. This changes nothing on disk.
+///
+/// A node that is only a controller does not lock `log.dirs` if it has a `metadata.log.dir`, because it writes
+/// nothing there.
+pub(crate) fn lock_directories(
+    config: &BrokerConfig,
+    node: &NodeConfig,
+) -> Result<Arc<DirectoryLocks>, InUse> {
+    DirectoryLocks::acquire(&if node.is_broker { directories(config) } else { vec![metadata_dir(config)] })
 }
 
 /// The cluster that the log directories were formatted for.

@@ -251,7 +251,8 @@ mod tests {
             ballast_bytes: 0,
             ..StorageConfig::default()
         };
-        LogManager::start(config).await.unwrap()
+        let locks = storage::DirectoryLocks::acquire(&config.log_dirs).unwrap();
+        LogManager::start(locks, config).await.unwrap()
     }
 
     async fn can_free_bytes(logs: &LogManager, bytes: u64) -> bool {

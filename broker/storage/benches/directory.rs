@@ -43,7 +43,8 @@ async fn start(path: &Path) -> Arc<LogManager> {
         ballast_bytes: 0,
         ..StorageConfig::default()
     };
-    LogManager::start(config).await.unwrap()
+    let locks = storage::DirectoryLocks::acquire(&config.log_dirs).unwrap();
+    LogManager::start(locks, config).await.unwrap()
 }
 
 async fn create(manager: &LogManager, topic: &str) -> PartitionLog {

@@ -18,9 +18,9 @@ mod space;
 pub use clock::now_ms;
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
-    DirectoryHandle, DirectoryLock, DirectoryStatus, DirectoryUnavailable, Displacement, Event, Inodes,
-    IoTimes, JobTimes, MetaProperties, MetaPropertiesError, OpenDirectoryError, RestoreError, State,
-    ballast_bytes, release_ballast, remove_ballast,
+    DirectoryHandle, DirectoryLocks, DirectoryStatus, DirectoryUnavailable, Displacement, Event, Inodes,
+    IoTimes, JobTimes, LockFailure, MetaProperties, MetaPropertiesError, OpenDirectoryError, RestoreError,
+    State, ballast_bytes, release_ballast, remove_ballast,
 };
 pub use file::FileError;
 pub use log::{

@@ -19,8 +19,14 @@ async fn the_logs_beyond_the_limit_are_opened_when_others_are_deleted() {
     drop(manager);
 
     let names = topics.map(|topic| TopicPartition::new(topic, 0));
-    let manager =
-        LogManager::start_limited(config(&[directory.path()]), BallastFailure::Shutdown, 2).await.unwrap();
+    let manager = LogManager::start_limited(
+        storage::DirectoryLocks::acquire(&[directory.path().to_owned()]).unwrap(),
+        config(&[directory.path()]),
+        BallastFailure::Shutdown,
+        2,
+    )
+    .await
+    .unwrap();
     assert_eq!(names.each_ref().map(|name| manager.is_waiting_for_room(name)), [false, false, true, true]);
     assert_eq!((manager.room_for_logs(), manager.names().len()), (0, 4));
 

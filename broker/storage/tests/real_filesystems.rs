@@ -162,7 +162,8 @@ async fn soak_root_counts_only_the_space_that_it_gets_on_a_large_ext4() {
     filler.sync_all().unwrap();
 
     let too_large = StorageConfig { ballast_bytes: 128 * MIB, ..config(&[&mount.path()]) };
-    let refusal = LogManager::start(too_large).await.unwrap_err();
+    let locks = storage::DirectoryLocks::acquire(&too_large.log_dirs).unwrap();
+    let refusal = LogManager::start(locks, too_large).await.unwrap_err();
     let StartError::Directory(OpenDirectoryError::Ballast { free_bytes, .. }) = refusal else {
         panic!("{refusal}")
     };

@@ -22,7 +22,8 @@ async fn the_ballast_follows_the_number_of_logs_as_far_as_there_is_room() {
     let disk = QuotaDir::builder().quota(64 * MIB).build().unwrap();
     let (log_dirs, cluster_id) = (vec![disk.path().to_owned()], Some("test".to_owned()));
     let config = StorageConfig { log_dirs, cluster_id, ballast_bytes: MIB, ..StorageConfig::default() };
-    let logs = LogManager::start(config).await.unwrap();
+    let locks = storage::DirectoryLocks::acquire(&config.log_dirs).unwrap();
+    let logs = LogManager::start(locks, config).await.unwrap();
     let until_size = async |wanted: std::ops::Range<u64>| {
         until(&format!("the ballast has {wanted:?} bytes"), async || {
             wanted.contains(&logs.directories()[0].ballast_bytes)

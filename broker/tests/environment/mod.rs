@@ -7,6 +7,7 @@ mod limits;
 mod open_files;
 mod overload;
 mod restarts;
+mod second_process;
 
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;

@@ -57,7 +57,7 @@ async fn a_forced_quorum_starts_once_with_new_producer_ids() {
     server.format(&[]).unwrap();
     server.start().create("t").await;
     let mut issued = server.new_producer_id().await;
-    assert!(server.format(&["--force-new-quorum"]).unwrap_err().contains("stop the controller"));
+    assert!(server.format(&["--force-new-quorum"]).unwrap_err().contains("is in use by another process"));
     for _ in 0..2 {
         server.kill();
         for name in ["log.0", "log.1"] {

@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
+use directory_lock::{DirectoryLock, LockError};
 use parking_lot::Mutex;
+use wire::ids::QUORUM_DIRECTORY;
 
 use super::format::pair::Kind;
 use named_file::NamedFile;
@@ -79,28 +81,70 @@ pub trait DiskFile: Send {
     }
 }
 
-/// A [`Disk`] backed by an existing directory.
-#[derive(Clone, Debug, Default)]
+/// The quorum's directory, `__cluster_metadata-0`, in a locked metadata directory. Whatever writes the quorum's files
+/// takes one of these.
+#[derive(Clone, Debug)]
 pub struct Folder {
     path: PathBuf,
+    /// `None` once the folder is closed.
+    lock: Arc<Mutex<Option<DirectoryLock>>>,
     files: Arc<Mutex<Vec<Weak<NamedFile>>>>,
 }
 
 impl Folder {
-    /// The directory at `path`.
+    /// The quorum's directory in the directory of `lock`. It may not exist yet.
+    ///
+    /// # Errors
+    /// When the lock file cannot be created for another reason than a full disk, or another process has just done so.
+    pub fn locked(lock: DirectoryLock) -> Result<Self, LockError> {
+        lock.create_file_unless_full()?;
+        let path = lock.path().join(QUORUM_DIRECTORY);
+        Ok(Self { path, lock: Arc::new(Mutex::new(Some(lock))), files: Arc::default() })
+    }
+
+    /// The subdirectory at `path`, under the same lock.
+    pub(super) fn within(&self, path: &Path) -> Self {
+        assert!(path.starts_with(&self.path), "the lock does not cover {}", path.display());
+        Self { path: path.to_owned(), lock: Arc::clone(&self.lock), files: Arc::default() }
+    }
+
+    /// The directory's path.
     #[must_use]
-    pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self { path: path.into(), files: Arc::default() }
+    pub fn directory(&self) -> &Path {
+        &self.path
     }
 
     /// Creates the directory if needed, and syncs its parent so that it survives a power loss.
     ///
     /// # Errors
     /// When it cannot be created, or its parent cannot be synced.
-    pub fn create(path: PathBuf) -> io::Result<Self> {
-        std::fs::create_dir_all(&path)?;
-        path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())?;
-        Ok(Self::new(path))
+    pub fn create(&self) -> io::Result<()> {
+        create_durably(&self.path)
+    }
+
+    /// The lock of the metadata directory.
+    ///
+    /// # Errors
+    /// When the folder is closed.
+    pub fn lock(&self) -> io::Result<DirectoryLock> {
+        self.lock.lock().clone().ok_or_else(|| io::Error::other("the quorum's directory is closed"))
+    }
+
+    /// Moves the lock to a directory that has taken the place of the metadata directory.
+    ///
+    /// # Errors
+    /// When another process has locked that directory. Any other failure, such as a missing directory, must not keep
+    /// the files from being restored, and is ignored.
+    pub fn renew_lock(&self) -> io::Result<()> {
+        match self.lock()?.renew() {
+            Err(LockError::InUse(error)) => Err(io::Error::other(error)),
+            Ok(()) | Err(LockError::Failed { .. }) => Ok(()),
+        }
+    }
+
+    /// Gives up the lock, for all clones. No file can be opened or restored afterwards.
+    pub fn close(&self) {
+        self.lock.lock().take();
     }
 
     /// Recreates any open quorum file that was deleted, moved or replaced on disk, from its file descriptor, and
@@ -110,6 +154,7 @@ impl Folder {
     /// # Errors
     /// When a file cannot be written, or its filesystem is unmounted.
     pub fn restore(&self) -> io::Result<Vec<PathBuf>> {
+        self.renew_lock()?;
         let files: Vec<_> = {
             let mut files = self.files.lock();
             files.retain(|file| file.strong_count() > 0);
@@ -144,6 +189,7 @@ impl Folder {
 
 impl Disk for Folder {
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        let _lock = self.lock()?;
         let path = self.path.join(name);
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path)?;
         // Sync the directory, so that a newly created file survives a crash.
@@ -154,10 +200,7 @@ impl Disk for Folder {
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        match std::fs::read(self.path(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-            read => read,
-        }
+        ReadOnly(self.path.clone()).read(name)
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -176,6 +219,32 @@ impl Disk for Folder {
         File::open(&backup)?.sync_all()?;
         Ok(Some(backup))
     }
+}
+
+/// A [`Disk`] for inspecting the files in a directory that is not locked.
+pub(super) struct ReadOnly(pub(super) PathBuf);
+
+impl Disk for ReadOnly {
+    fn open(&self, _: &str) -> io::Result<Box<dyn DiskFile>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        match std::fs::read(self.path(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            read => read,
+        }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+}
+
+/// Creates a directory if needed, and syncs its parent so that it survives a power loss.
+fn create_durably(path: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(path)?;
+    path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
 }
 
 pub(super) fn timestamped(label: &str) -> String {
@@ -201,6 +270,16 @@ fn write_sparse(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 #[cfg(test)]
+impl Folder {
+    /// Locks `metadata_dir`, and creates the quorum's directory in it.
+    pub(super) fn created_in(metadata_dir: &Path) -> Self {
+        let folder = Self::locked(DirectoryLock::acquire(metadata_dir).unwrap()).unwrap();
+        folder.create().unwrap();
+        folder
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
     use rand::{RngExt as _, SeedableRng as _};
@@ -210,9 +289,8 @@ mod tests {
     #[test]
     fn a_deleted_or_replaced_open_file_is_restored() {
         let parent = tempfile::tempdir().unwrap();
-        let path = parent.path().join("quorum");
-        std::fs::create_dir(&path).unwrap();
-        let directory = Folder::new(&path);
+        let directory = Folder::created_in(parent.path());
+        let path = directory.directory().to_owned();
         let vote = directory.open("vote").unwrap();
         let log = directory.open("log").unwrap();
         vote.write_at(b"mine", 0).unwrap();
@@ -235,9 +313,10 @@ mod tests {
         for seed in 0..50 {
             let mut random = StdRng::seed_from_u64(seed);
             let root = tempfile::tempdir().unwrap();
-            let [data, quorum, path] =
-                ["data", "data/quorum", "data/quorum/log"].map(|it| root.path().join(it));
-            let directory = Folder::create(quorum.clone()).unwrap();
+            let data = root.path().join("data");
+            std::fs::create_dir(&data).unwrap();
+            let directory = Folder::created_in(&data);
+            let (quorum, path) = (directory.directory().to_owned(), directory.path("log"));
             let log = directory.open("log").unwrap();
             let remove =
                 |it: &Path| std::fs::remove_file(it).or_else(|_| std::fs::remove_dir_all(it)).unwrap();

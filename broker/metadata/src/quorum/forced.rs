@@ -15,14 +15,14 @@ use super::{Checkpoint, Folder, initial_voters};
 /// The marker file that permits bootstrapping a new quorum. It is removed once that quorum has committed records.
 const FILE: &str = "force-new-quorum";
 
-/// Writes the marker file that allows a new quorum to be bootstrapped once in `directory`. Any old quorum files are
+/// Writes the marker file that allows a new quorum to be bootstrapped once in `folder`. Any old quorum files are
 /// moved into a subdirectory, whose path is returned.
 ///
 /// # Errors
 /// When the directory cannot be written.
-pub fn force_new_quorum(directory: &Path) -> io::Result<Option<PathBuf>> {
-    let directory = &std::path::absolute(directory)?;
-    Folder::create(directory.to_owned())?;
+pub fn force_new_quorum(folder: &Folder) -> io::Result<Option<PathBuf>> {
+    let directory = &std::path::absolute(folder.directory())?;
+    folder.create()?;
     let names = Kind::all_files().chain([initial_voters::FILE.to_owned()]);
     let paths =
         names.map(|name| directory.join(name)).chain([Checkpoint::beside(directory).path().to_owned()]);

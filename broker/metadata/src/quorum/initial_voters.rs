@@ -24,8 +24,9 @@ pub(super) const FILE: &str = "00000000000000000000-0000000000.checkpoint";
 ///
 /// # Errors
 /// When the directory cannot be made or written.
-pub fn record_initial_voters(log_dir: &Path, initial_voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
-    Folder::create(log_dir.to_owned())?;
+pub fn record_initial_voters(folder: &Folder, initial_voters: &BTreeMap<BrokerId, Voter>) -> io::Result<()> {
+    folder.create()?;
+    let log_dir = folder.directory();
     let voters = control_records(initial_voters.iter().map(|(id, voter)| (*id, voter)));
     let snapshot = Snapshot::new(SnapshotId::default(), &MetadataImage::default(), &voters, 0);
     let written = log_dir.join(FILE).with_extension("checkpoint.part");
@@ -132,8 +133,9 @@ mod tests {
         .into();
         assert_eq!(recorded_initial_voters(log_dir.path()).unwrap(), Some(expected.clone()));
 
-        record_initial_voters(log_dir.path(), &expected).unwrap();
-        assert_eq!(recorded_initial_voters(log_dir.path()).unwrap(), Some(expected));
+        let folder = Folder::created_in(log_dir.path());
+        record_initial_voters(&folder, &expected).unwrap();
+        assert_eq!(recorded_initial_voters(folder.directory()).unwrap(), Some(expected));
 
         bytes[150] ^= 1;
         fs::write(log_dir.path().join(FILE), &bytes).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::disk::{Disk, Folder};
+use super::disk::{Disk, ReadOnly};
 use super::error::{Problem, SlotError};
 use super::format::pair::{HEADER_BYTES, Kind, Pair};
 use super::format::records::{Entry, IMPORTED_SNAPSHOT, LogId, Payload, StoredSnapshot, StoredVote};
@@ -14,7 +14,7 @@ use super::{Checkpoint, Voter, initial_voters};
 #[must_use]
 pub fn verify(directory: &Path) -> Vec<Problem> {
     let applied = Checkpoint::beside(directory).read();
-    let mut problems = match Inspection::read(&Folder::new(directory), applied) {
+    let mut problems = match Inspection::read(&ReadOnly(directory.to_owned()), applied) {
         Ok(found) => [found.damage, found.harmless].concat(),
         Err(error) => vec![error.into_problem()],
     };
@@ -30,7 +30,7 @@ pub fn verify(directory: &Path) -> Vec<Problem> {
 /// Whether the directory holds metadata that a controller can start from. Writes nothing.
 #[must_use]
 pub fn is_intact(directory: &Path) -> bool {
-    let found = Inspection::read(&Folder::new(directory), Checkpoint::beside(directory).read());
+    let found = Inspection::read(&ReadOnly(directory.to_owned()), Checkpoint::beside(directory).read());
     found.is_ok_and(|found| found.damage.is_empty() && !found.is_blank())
 }
 

@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn the_newest_whole_value_is_read() {
         let directory = tempfile::tempdir().unwrap();
-        let disk = Folder::new(directory.path());
+        let disk = Folder::created_in(directory.path());
         let read = || Inspection::read(&disk, None).unwrap().vote_files;
         let mut slots = Slots::open(&disk, &read(), 100).unwrap();
         assert!(read().value.is_none());
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn replacing_a_value_discards_its_additions() {
         let directory = tempfile::tempdir().unwrap();
-        let disk = Folder::new(directory.path());
+        let disk = Folder::created_in(directory.path());
         let read = || Inspection::read(&disk, None).unwrap().log_files;
         let mut slots = Slots::open(&disk, &read(), 100).unwrap();
         slots.replace(b"base").unwrap();

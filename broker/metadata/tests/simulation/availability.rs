@@ -53,7 +53,9 @@ fn imported_files(voters: i32) -> Files {
     let read =
         |id: &BrokerId| SavedLog::read(&kafkas, ("cluster", *id, DirectoryId::UNASSIGNED), &voters).unwrap();
     let logs: Vec<_> = voters.keys().map(read).collect();
-    Handover::choose(&logs, &BTreeSet::new()).unwrap().import(&kafkas, FILE_BYTES).unwrap();
+    let lock = directory_lock::DirectoryLock::acquire(directory.path()).unwrap();
+    let folder = metadata::quorum::Folder::locked(lock).unwrap();
+    Handover::choose(&logs, &BTreeSet::new()).unwrap().import(&folder, FILE_BYTES).unwrap();
     FILES.iter().map(|name| ((*name).to_owned(), fs::read(kafkas.join(name)).unwrap())).collect()
 }
 

@@ -204,6 +204,11 @@ replace! {
         })
     }
 
+    fn [flock](descriptor: c_int, operation: c_int) -> c_int {
+        // A lock ends when its file is closed, which follows every unlock.
+        if operation == libc::LOCK_UN { Ok(0) } else { os::with(|kernel| kernel.lock(descriptor)).map(|()| 0) }
+    }
+
     fn [ioctl](descriptor: c_int, request: libc::Ioctl, argument: c_long) -> c_int {
         if request == libc::FIONBIO { Ok(0) } else { Err(libc::ENOTTY) }
     }

@@ -40,7 +40,6 @@ mod update_features;
 mod voters;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -166,7 +165,7 @@ pub struct ControllerSettings {
     /// The cluster id that the controller's metadata directory was formatted with.
     pub cluster_id: String,
     /// The directory of the quorum's files.
-    pub folder: PathBuf,
+    pub folder: Folder,
     /// The initial voters. An existing quorum ignores them.
     pub voters: BTreeMap<NodeId, Voter>,
     /// This controller's own address, in a dynamic quorum. `None` if `controller.quorum.voters` has it.
@@ -218,17 +217,18 @@ impl ControllerNode {
         let NodeServices { security, log_directories, addresses, static_voter, identity } = services;
         let connector = security.as_ref().map(|security| security.to_controllers()).unwrap_or_default();
 
-        options.applied_index = Checkpoint::beside(&settings.folder).read();
+        let folder = settings.folder.clone();
+        let path = folder.directory().to_owned();
+        options.applied_index = Checkpoint::beside(&path).read();
         options.stall_timeout = Some(milliseconds(config.log_dir_stall_timeout_ms));
         let is_forced = options.first_producer_id.is_some();
 
         let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
-        let folder = Folder::new(&settings.folder);
-        let disk = ReclaimingDisk::new(folder.clone(), &settings.folder, log_directories);
+        let disk = ReclaimingDisk::new(folder.clone(), &path, log_directories);
         let quorum = QuorumConfig {
             id: NodeId(config.node_id),
             disk: Arc::new(disk.clone()),
-            file_bytes: capacity::file_bytes(&settings.folder),
+            file_bytes: capacity::file_bytes(&path),
             heartbeat: (election / HEARTBEATS).max(Duration::from_millis(10)),
             seed: rand::random(),
         };
@@ -274,14 +274,14 @@ impl ControllerNode {
         let cluster_id = settings.cluster_id;
         let observers = Mutex::default();
         let stop = CancellationToken::new();
-        let files = ControllerFiles::new(settings.folder.clone(), folder, identity);
+        let files = ControllerFiles::new(folder, identity);
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(Arc::clone(&files), disk.clone())));
-        let maintain = checkpoint::maintain(Arc::clone(&member), settings.folder.clone());
+        let maintain = checkpoint::maintain(Arc::clone(&member), path.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(maintain));
-        let grow = capacity::grow(Arc::clone(&member), settings.folder.clone());
+        let grow = capacity::grow(Arc::clone(&member), path.clone());
         tokio::spawn(stop.clone().run_until_cancelled_owned(grow));
         if is_forced {
-            let finish = checkpoint::finish_forced(Arc::clone(&member), settings.folder);
+            let finish = checkpoint::finish_forced(Arc::clone(&member), path);
             tokio::spawn(stop.clone().run_until_cancelled_owned(finish));
         }
 
@@ -365,6 +365,10 @@ impl ControllerNode {
             tracing::error!(%error, "the next start may not find the quorum's files");
         }
         self.member.stop().await;
+        // A write that hangs may still complete, so a stalled directory stays locked.
+        if self.member.storage_state() != StorageState::Stalled {
+            self.files.close();
+        }
     }
 }
 

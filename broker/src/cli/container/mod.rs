@@ -19,9 +19,9 @@ use tokio::net::TcpStream;
 use super::format::Format;
 use super::run_node;
 use super::server::load_checked;
-use crate::config::{self, BrokerConfig, Properties};
+use crate::config::{self, BrokerConfig, NodeConfig, Properties};
 use crate::log_levels;
-use crate::node::directories;
+use crate::node::{directories, lock_directories};
 use environment::Variables;
 
 /// The cluster id if `CLUSTER_ID` is unset, as in the apache/kafka image. It is a constant so that all nodes
@@ -84,16 +84,20 @@ impl Container {
             log_levels::change(&[("root", Some(level))], false).context("KAFKA_LOG4J_ROOT_LOGLEVEL")?;
         }
         let properties = load_checked(Path::new(&path), &[])?;
-        let (is_new, formatted_for) = survey(&BrokerConfig::read(&properties)?, given("CLUSTER_ID"))?;
+        let config = BrokerConfig::read(&properties)?;
+        let locks = lock_directories(&config, &NodeConfig::read(&config)?)?;
+        let (is_new, formatted_for) = survey(&config, given("CLUSTER_ID"))?;
         if is_new
             || self.format_options.iter().any(|option| ["-g", "--ignore-formatted"].contains(&&**option))
         {
             let cluster_id = formatted_for.as_deref().or(given("CLUSTER_ID")).unwrap_or(DEFAULT_CLUSTER_ID);
             let cluster_id = format!("--cluster-id={cluster_id}");
             let arguments = ["plimsoll format".to_owned(), cluster_id, format!("--config={path}")];
-            FormatCommand::try_parse_from(arguments.into_iter().chain(self.format_options))?.format.run()?;
+            FormatCommand::try_parse_from(arguments.into_iter().chain(self.format_options))?
+                .format
+                .run_with(&locks)?;
         }
-        run_node(properties, |_| {}).await.inspect_err(|error| {
+        run_node(properties, Some(locks), |_| {}).await.inspect_err(|error| {
             if format!("{error:#}").contains("--ignore-formatted") {
                 tracing::error!("to format a replaced volume, start this container once as `plimsoll container -- --ignore-formatted`");
             }

@@ -11,7 +11,8 @@ use metadata::quorum::migration::{Owner, finish_interrupted};
 
 use super::format::bound_controller_address;
 use crate::config::{self, BrokerConfig, NodeConfig};
-use crate::migration::{MetadataDirectory, MoveError, Stopped};
+use crate::migration::{MetadataDirectory, Stopped};
+use crate::node::lock_directories;
 
 #[derive(Debug, Args)]
 pub(super) struct Migrate {
@@ -60,7 +61,7 @@ impl Migrate {
 impl Save {
     fn run(self) -> anyhow::Result<()> {
         let node = stopped_controller(&self.config)?;
-        finish_interrupted(&node.directory.quorum)?;
+        finish_interrupted(&node.folder)?;
         let log = node.directory.read()?;
         log.store(&self.output)?;
         println!(
@@ -81,9 +82,10 @@ fn stopped_controller(properties: &Path) -> anyhow::Result<Stopped> {
             "process.roles has no controller. A broker needs no import or export: start the other program on it"
         );
     }
-    // Detect a running controller by its port, because Plimsoll does not lock a metadata-only directory.
+    let locks = lock_directories(&config, &node)?;
+    // Releases up to 0.3.0 do not lock a directory that holds only metadata, so their port is the only sign of them.
     if let Some(address) = bound_controller_address(&node) {
-        bail!(MoveError::Running(address));
+        bail!("{address} is in use: stop the node first");
     }
-    Ok(Stopped::lock(MetadataDirectory::of(&config, &node))?)
+    Ok(Stopped::new(MetadataDirectory::of(&config, &node), &locks)?)
 }

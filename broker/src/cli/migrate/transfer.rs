@@ -45,7 +45,7 @@ impl Transfer {
             return Ok(());
         }
         if !self.dry_run {
-            finish_interrupted(quorum)?;
+            finish_interrupted(&node.folder)?;
         }
         if node.directory.owner() == Some(target) {
             // The directory already holds the target's metadata. If the target is Kafka, an interrupted import may
@@ -125,7 +125,7 @@ impl Transfer {
         log_dirs.into_iter().try_for_each(storage::remove_ballast)?;
         // Ignore errors: the controller's reserve file usually does not exist, and Kafka ignores a leftover one.
         let _ = std::fs::remove_file(directory.quorum.join(crate::api::controller::RESERVE_FILE));
-        Ok(Some(Handover::export(&directory.quorum, &files)?))
+        Ok(Some(Handover::export(&node.folder, &files)?))
     }
 }
 

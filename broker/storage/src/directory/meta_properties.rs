@@ -3,6 +3,7 @@
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 
+use directory_lock::DirectoryLock;
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::FileError;
@@ -66,13 +67,13 @@ impl MetaProperties {
         }
     }
 
-    /// Creates `directory` durably if it is missing, and writes `meta.properties` into it.
+    /// Writes `meta.properties` into a new directory, and makes the directory itself durable.
     ///
     /// # Errors
-    /// When the directory cannot be created or written.
-    pub fn format(&self, directory: &Path) -> Result<(), FileError> {
-        io::create_with_parents(directory)?;
-        self.write(directory)
+    /// When the directory cannot be written.
+    pub fn format(&self, lock: &DirectoryLock) -> Result<(), FileError> {
+        io::create_with_parents(lock.path())?;
+        self.write(lock.path())
     }
 
     /// Writes the file atomically.

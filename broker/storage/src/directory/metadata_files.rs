@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::lock::DirectoryLock;
+use super::locks::{LockFailure, create_lock_file};
 use super::{DirectoryHandle, Displacement, LogDirectory, MetaProperties, State};
 use crate::FileError;
 
@@ -22,6 +22,15 @@ pub enum RestoreError {
     /// A file cannot be written.
     #[error(transparent)]
     File(#[from] FileError),
+}
+
+impl From<LockFailure> for RestoreError {
+    fn from(failure: LockFailure) -> Self {
+        match failure {
+            LockFailure::InUse(error) => Self::InUse(error.0),
+            LockFailure::File(error) => Self::File(error),
+        }
+    }
 }
 
 /// The state needed to detect that a log directory was replaced, and to recreate its `meta.properties`.
@@ -56,6 +65,9 @@ impl LogDirectory {
             Some(Displacement::Unmounted) => return Err(RestoreError::OtherFilesystem(self.path.clone())),
             Some(_) => old.recreate()?,
         };
+        if let Some(lock) = &*self.lock.lock() {
+            lock.renew().map_err(LockFailure::from)?;
+        }
         // If another directory has taken this one's place, its `meta.properties` may hold different ids, which would
         // make the next start-up fail. Rename that file so that the correct one can be written.
         if MetaProperties::read(&self.path).ok().flatten() != metadata_files.identity {
@@ -68,15 +80,11 @@ impl LogDirectory {
     /// Recreates the directory's missing metadata files, and returns their names.
     pub(crate) fn repair_files(&self) -> Result<Vec<&'static str>, RestoreError> {
         let mut repaired = Vec::new();
-        let mut lock = self.lock.lock();
-        if let Some(held) = &*lock
-            && !held.is_in_place(&self.path)?
+        if let Some(lock) = &*self.lock.lock()
+            && create_lock_file(lock)?
         {
-            let taken = DirectoryLock::acquire(&self.path)?;
-            *lock = Some(taken.ok_or_else(|| RestoreError::InUse(self.path.clone()))?);
-            repaired.push(".lock");
+            repaired.push(directory_lock::FILE);
         }
-        drop(lock);
 
         let mut metadata_files = self.metadata_files.lock();
         let MetadataFiles { dir, identity } = &mut *metadata_files;

@@ -9,7 +9,7 @@ mod handle;
 mod health;
 mod io_pool;
 mod io_times;
-mod lock;
+mod locks;
 mod meta_properties;
 mod metadata_files;
 mod open;
@@ -26,6 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
+use directory_lock::DirectoryLock;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
 use wire::ids::DirectoryId;
@@ -44,7 +45,7 @@ pub(crate) use health::Access;
 use io_pool::IoPool;
 pub(crate) use io_pool::{JobLength, SharedJob, Slot, pool_size};
 pub use io_times::{IoTimes, JobTimes};
-pub use lock::DirectoryLock;
+pub use locks::{DirectoryLocks, LockFailure};
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 use metadata_files::MetadataFiles;
 pub use metadata_files::RestoreError;
@@ -174,8 +175,7 @@ impl LogDirectory {
 
     /// The device and inode of the directory's lock file.
     pub(crate) fn lock_identity(&self) -> Option<(u64, u64)> {
-        let identity = self.lock.lock().as_ref()?.identity(&self.path)?;
-        Some((identity.device, identity.inode))
+        self.lock.lock().as_ref()?.file_identity()
     }
 
     /// Releases the directory lock.

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize};
 
+use directory_lock::{DirectoryLock, InUse};
 use parking_lot::Mutex;
 use wire::ids::{BrokerId, DirectoryId};
 
@@ -11,7 +12,7 @@ use super::ballast::{self, Ballast};
 use super::capacity::Capacity;
 use super::health::{event_of, retrying};
 use super::io_pool::{IoPool, pool_size};
-use super::lock::DirectoryLock;
+use super::locks::{DirectoryLocks, LockFailure, create_lock_file};
 use super::meta_properties::append_id;
 use super::metadata_files::MetadataFiles;
 use super::sharing::Sharing;
@@ -30,8 +31,11 @@ const SLOTS: usize = 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirectoryError {
     /// Another process holds the directory's lock.
-    #[error("log directory {} is in use by another process", .0.display())]
-    InUse(PathBuf),
+    #[error(transparent)]
+    InUse(#[from] InUse),
+    /// Two entries of `log.dirs` lead to one directory.
+    #[error("log.dirs has one directory twice: as {} and as {}", .0.display(), .1.display())]
+    Twice(PathBuf, PathBuf),
     /// The directory has no `meta.properties`, and cannot be formatted because the cluster id is unknown.
     #[error("log directory {} is not formatted: run `plimsoll format` first", .0.display())]
     NotFormatted(PathBuf),
@@ -70,8 +74,9 @@ pub enum OpenDirectoryError {
 }
 
 impl LogDirectory {
-    /// Locks a directory, checks its identity, and writes its ballast or saturation marker.
+    /// Checks a directory's identity, and writes its ballast or saturation marker. It keeps the directory's lock.
     pub(crate) fn open(
+        locks: &DirectoryLocks,
         config: &StorageConfig,
         index: usize,
         path: &Path,
@@ -79,7 +84,7 @@ impl LogDirectory {
         budgets: Arc<Budgets>,
     ) -> Result<Self, OpenDirectoryError> {
         let ballast = Ballast::new(path, config.ballast_bytes);
-        let (lock, identity, state, reason) = match prepare(config, path, &ballast) {
+        let (lock, identity, state, reason) = match prepare(locks, config, path, &ballast) {
             Ok((lock, identity, None)) => (Some(lock), Some(identity), State::Online, None),
             Ok((lock, identity, Some(full))) => (Some(lock), Some(identity), State::Saturated, Some(full)),
             Err(PrepareError::Disk(error)) => {
@@ -164,15 +169,24 @@ struct Identity {
 /// A directory's lock, its identity, and the reason why it starts saturated, if it does.
 type Prepared = (DirectoryLock, Identity, Option<String>);
 
-fn prepare(config: &StorageConfig, path: &Path, ballast: &Ballast) -> Result<Prepared, PrepareError> {
-    // Fail start-up if there is no space even to create the directory and its lock file, because a directory cannot
-    // be used without its lock.
-    let refused = |error| refuse(path, ballast, error);
-    if !path.is_dir() {
-        retrying(|| io::create_with_parents(path)).map_err(refused)?;
+fn prepare(
+    locks: &DirectoryLocks,
+    config: &StorageConfig,
+    path: &Path,
+    ballast: &Ballast,
+) -> Result<Prepared, PrepareError> {
+    // Fail start-up if there is no space even to create the directory and its lock file. Without that file, the next
+    // start could take the directory for the mount point of a missing disk.
+    let refused = |failure| match failure {
+        LockFailure::InUse(error) => PrepareError::Fatal(error.into()),
+        LockFailure::File(error) => refuse(path, ballast, error),
+    };
+    let lock = locks.get_or_create(path).map_err(refused)?;
+    let mut others = config.log_dirs.iter().filter(|other| *other != path);
+    if let Some(other) = others.find(|other| lock.at(other).is_some()) {
+        return Err(PrepareError::Fatal(OpenDirectoryError::Twice(path.to_owned(), other.clone())));
     }
-    let in_use = || PrepareError::Fatal(OpenDirectoryError::InUse(path.to_owned()));
-    let lock = retrying(|| DirectoryLock::acquire(path)).map_err(refused)?.ok_or_else(in_use)?;
+    create_lock_file(&lock).map_err(refused)?;
     let identity = identify(config, path, ballast)?;
     Ok((lock, identity, hold_ballast(config, path, ballast)?))
 }

@@ -9,10 +9,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 
+use directory_lock::DirectoryLock;
 use parking_lot::Mutex;
 
 use super::ballast::Ballast;
-use super::{DirectoryLock, LogDirectory, State};
+use super::{LogDirectory, State};
 use crate::FileError;
 use crate::space::Space;
 
@@ -86,13 +87,13 @@ fn has_same_space(path: &Path, other: &Path) -> bool {
 /// path `beside`. The directory will start as saturated (full). Returns whether a ballast was released.
 ///
 /// # Errors
-/// When the directory cannot be locked or changed.
-pub fn release_ballast(directory: &Path, beside: &Path) -> Result<bool, FileError> {
+/// When the directory cannot be changed.
+pub fn release_ballast(lock: &DirectoryLock, beside: &Path) -> Result<bool, FileError> {
+    let directory = lock.path();
     let ballast = Ballast::new(directory, 0);
     if ballast.held_bytes() == 0 || !has_same_space(beside, directory) {
         return Ok(false);
     }
-    let Some(_lock) = DirectoryLock::acquire(directory)? else { return Ok(false) };
     ballast.release().map(|()| true)
 }
 

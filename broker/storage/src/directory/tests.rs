@@ -28,8 +28,16 @@ fn config(ballast_failure: BallastFailure) -> StorageConfig {
 
 fn open(path: &Path, config: &StorageConfig) -> Result<Arc<LogDirectory>, OpenDirectoryError> {
     let statuses = Arc::new(Statuses::new(vec![DirectoryStatus::unknown(path)]));
-    LogDirectory::open(config, 0, path, statuses, crate::log::Budgets::divide(&[path.to_owned()]).remove(0))
-        .map(Arc::new)
+    let locks = DirectoryLocks::acquire(&[path.to_owned()])?;
+    LogDirectory::open(
+        &locks,
+        config,
+        0,
+        path,
+        statuses,
+        crate::log::Budgets::divide(&[path.to_owned()]).remove(0),
+    )
+    .map(Arc::new)
 }
 
 fn write(directory: &Arc<LogDirectory>, name: &str, bytes: u64) -> Result<(), DirectoryUnavailable> {

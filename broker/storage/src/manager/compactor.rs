@@ -248,7 +248,8 @@ mod tests {
             compaction: false,
             ..StorageConfig::default()
         };
-        let manager = LogManager::start(config).await.unwrap();
+        let locks = crate::DirectoryLocks::acquire(&config.log_dirs).unwrap();
+        let manager = LogManager::start(locks, config).await.unwrap();
         let partition = TopicIdPartition {
             topic_id: TopicId::random(),
             topic_partition: TopicPartition::new("topic", 0),

@@ -15,7 +15,7 @@ use super::spare::holds_logs;
 use super::{LogManager, parallel};
 use crate::directory::{Access, LogDirectory, OpenDirectoryError, State, Statuses, link_neighbors};
 use crate::log::partition_metadata;
-use crate::{BallastFailure, DirectoryStatus, PartitionLog, StorageConfig};
+use crate::{BallastFailure, DirectoryLocks, DirectoryStatus, PartitionLog, StorageConfig};
 
 /// Why the storage did not start. The broker shuts down with this message.
 #[derive(Debug, thiserror::Error)]
@@ -38,34 +38,26 @@ pub enum StartError {
 }
 
 impl LogManager {
-    /// Opens every log directory and its logs.
+    /// Opens every log directory and its logs. Each directory stays locked until [`Self::stop`] has closed it.
     ///
     /// # Errors
     /// When a directory belongs to another node or cluster, or has no room for its ballast, or none can be
     /// used.
-    pub async fn start(config: StorageConfig) -> Result<Arc<Self>, StartError> {
+    pub async fn start(locks: Arc<DirectoryLocks>, config: StorageConfig) -> Result<Arc<Self>, StartError> {
         let failure = config.ballast_startup_failure;
-        Self::start_with(config, failure).await
+        Self::start_limited(locks, config, failure, usize::MAX).await
     }
 
-    /// Like [`Self::start`], but takes a separate policy for log directories that already hold logs. If one of those
-    /// has no room for its ballast file, `with_logs` applies instead of `ballast_startup_failure`.
+    /// Like [`Self::start`], but if a directory that already holds logs has no room for its ballast file, `with_logs`
+    /// applies instead of `ballast_startup_failure`.
     ///
-    /// # Errors
-    /// As [`Self::start`].
-    pub async fn start_with(
-        config: StorageConfig,
-        with_logs: BallastFailure,
-    ) -> Result<Arc<Self>, StartError> {
-        Self::start_limited(config, with_logs, usize::MAX).await
-    }
-
-    /// Like [`Self::start_with`], but opens at most `logs_max` logs, apart from those of internal topics. The others
+    /// It opens at most `logs_max` logs, apart from those of internal topics. The others
     /// can be deleted, and are opened when there is [room](Self::room_for_logs).
     ///
     /// # Errors
     /// As [`Self::start`].
     pub async fn start_limited(
+        locks: Arc<DirectoryLocks>,
         config: StorageConfig,
         with_logs: BallastFailure,
         logs_max: usize,
@@ -80,12 +72,12 @@ impl LogManager {
 
         let open = |(index, (path, budgets)): (usize, (PathBuf, _))| {
             let mut config = StorageConfig::clone(&config);
-            let statuses = Arc::clone(&statuses);
+            let (locks, statuses) = (Arc::clone(&locks), Arc::clone(&statuses));
             move || {
                 if with_logs != config.ballast_startup_failure && holds_logs(&path) {
                     config.ballast_startup_failure = with_logs;
                 }
-                LogDirectory::open(&config, index, &path, statuses, budgets).map(Arc::new)
+                LogDirectory::open(&locks, &config, index, &path, statuses, budgets).map(Arc::new)
             }
         };
         let budgets = crate::log::Budgets::divide(&config.log_dirs);

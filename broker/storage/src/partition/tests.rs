@@ -16,7 +16,8 @@ async fn start(dir: &Path, config: LogConfig) -> (Arc<LogManager>, PartitionLog)
         checkpoint_interval_ms: 3_600_000,
         ..StorageConfig::default()
     };
-    let manager = LogManager::start(storage).await.unwrap();
+    let locks = crate::DirectoryLocks::acquire(&storage.log_dirs).unwrap();
+    let manager = LogManager::start(locks, storage).await.unwrap();
     let partition =
         TopicIdPartition { topic_id: TopicId::random(), topic_partition: TopicPartition::new("topic", 0) };
     let log = manager.create(&partition, Placement::Any, config).await.unwrap();

@@ -235,7 +235,8 @@ mod tests {
             ballast_bytes: 0,
             ..StorageConfig::default()
         };
-        let manager = LogManager::start(config).await.unwrap();
+        let locks = crate::DirectoryLocks::acquire(&config.log_dirs).unwrap();
+        let manager = LogManager::start(locks, config).await.unwrap();
 
         let mut logs = Vec::new();
         for partition in 0..6 {

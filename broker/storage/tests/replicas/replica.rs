@@ -65,13 +65,17 @@ pub(crate) struct Replica {
 }
 
 fn open(home: &Path, id: &TopicIdPartition, config: LogConfig) -> (Arc<LogManager>, PartitionLog) {
-    let manager = ready(LogManager::start(StorageConfig {
-        log_dirs: vec![home.join("a"), home.join("b")],
-        node_id: BrokerId(1),
-        cluster_id: Some("cluster".to_owned()),
-        ballast_bytes: 0,
-        ..StorageConfig::default()
-    }))
+    let log_dirs = vec![home.join("a"), home.join("b")];
+    let manager = ready(LogManager::start(
+        storage::DirectoryLocks::acquire(&log_dirs).unwrap(),
+        StorageConfig {
+            log_dirs,
+            node_id: BrokerId(1),
+            cluster_id: Some("cluster".to_owned()),
+            ballast_bytes: 0,
+            ..StorageConfig::default()
+        },
+    ))
     .unwrap();
     manager.configure_scrubber(u64::MAX, Duration::ZERO);
     let log = ready(manager.create(id, Placement::Any, config)).unwrap();

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quotafs::QuotaDir;
 use storage::{
-    LogConfig, LogManager, OpenDirectoryError, Origin, PartitionError, PartitionLog, Placement, StartError,
-    State, StorageConfig,
+    DirectoryLocks, LogConfig, LogManager, Origin, PartitionError, PartitionLog, Placement, State,
+    StorageConfig,
 };
 use wire::batch::{BatchBuilder, Batches};
 use wire::ids::{BrokerId, LeaderEpoch, Offset, TopicId, TopicIdPartition, TopicPartition};
@@ -36,11 +36,9 @@ pub(crate) async fn start(directories: &[&Path]) -> Arc<LogManager> {
 pub(crate) async fn start_with(config: StorageConfig) -> Arc<LogManager> {
     let starting = async {
         loop {
-            match LogManager::start(config.clone()).await {
-                Err(StartError::Directory(OpenDirectoryError::InUse(_))) => {
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-                started => return started.unwrap(),
+            match DirectoryLocks::acquire(&config.log_dirs) {
+                Ok(locks) => return LogManager::start(locks, config).await.unwrap(),
+                Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             }
         }
     };

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{RwLock, RwLockReadGuard};
 use rustix::fs::{AtFlags, CWD, FallocateFlags, fallocate, linkat};
 
-use super::{DiskFile, Folder};
+use super::{DiskFile, create_durably};
 
 const COPY_BYTES: usize = 1 << 20;
 /// The smallest range of zeros that becomes a hole.
@@ -121,7 +121,7 @@ fn recreate_directory(directory: &Path, file: &Metadata) -> io::Result<()> {
             directory.display()
         )));
     }
-    missing.into_iter().rev().try_for_each(|path| Folder::create(path.to_owned()).map(drop))
+    missing.into_iter().rev().try_for_each(create_durably)
 }
 
 /// Calls `visit` with each chunk of `file` and its position. Returns the file's length.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use uuid::Uuid;
 use wire::ids::{BrokerId, LeaderEpoch, Offset};
@@ -15,7 +15,7 @@ use super::{MigrationError, Owner, SavedLog, kafka_log, kafka_state, list};
 use crate::features::METADATA_VERSION;
 use crate::image::MetadataImage;
 use crate::quorum::voter_records::control_records;
-use crate::quorum::{Snapshot, SnapshotId, Voter};
+use crate::quorum::{Folder, Snapshot, SnapshotId, Voter};
 
 /// How much a migration raises the quorum epoch when a voter's log is unavailable. Brokers ignore a leader with a
 /// lower epoch than they have seen, so the new epoch must exceed the missing voter's. This value allows for one
@@ -144,13 +144,13 @@ impl Handover {
         self.seed().footprint()
     }
 
-    /// Replaces the files in `directory` with Plimsoll's Raft files, preallocating at least `file_bytes` for each
+    /// Replaces the files in `folder` with Plimsoll's Raft files, preallocating at least `file_bytes` for each
     /// log and snapshot file. Returns the subdirectory to which the old files were moved.
     ///
     /// # Errors
     /// When the directory cannot be written.
-    pub fn import(&self, directory: &Path, file_bytes: u64) -> Result<PathBuf, MigrationError> {
-        replace_files(directory, Owner::Plimsoll, |staged| self.seed().write(staged, file_bytes))
+    pub fn import(&self, folder: &Folder, file_bytes: u64) -> Result<PathBuf, MigrationError> {
+        replace_files(folder, Owner::Plimsoll, |staged| self.seed().write(staged, file_bytes))
     }
 
     /// Builds the names and contents of the files that an Apache Kafka controller needs to start with this
@@ -180,15 +180,15 @@ impl Handover {
         ])
     }
 
-    /// Replaces the files in `directory` by [`Self::kafka_files`]. Returns the subdirectory that keeps the
+    /// Replaces the files in `folder` by [`Self::kafka_files`]. Returns the subdirectory that keeps the
     /// old files.
     ///
     /// # Errors
     /// When the directory cannot be written.
-    pub fn export(directory: &Path, files: &[(String, Vec<u8>)]) -> Result<PathBuf, MigrationError> {
-        replace_files(directory, Owner::Kafka, |staged| {
+    pub fn export(folder: &Folder, files: &[(String, Vec<u8>)]) -> Result<PathBuf, MigrationError> {
+        replace_files(folder, Owner::Kafka, |staged| {
             files.iter().try_for_each(|(name, content)| {
-                let mut file = File::create(staged.join(name))?;
+                let mut file = File::create(staged.directory().join(name))?;
                 file.write_all(content)?;
                 file.sync_all()
             })

@@ -4,14 +4,15 @@ use std::path::Path;
 
 use super::MigrationError;
 use super::saved::Replayed;
+use crate::quorum::Checkpoint;
 use crate::quorum::applied::AppliedState;
+use crate::quorum::disk::ReadOnly;
 use crate::quorum::format::records::LogId;
 use crate::quorum::ids::broker_id;
 use crate::quorum::inspect::Inspection;
-use crate::quorum::{Checkpoint, Folder};
 
 pub(super) fn read(directory: &Path) -> Result<Replayed, MigrationError> {
-    let found = Inspection::read(&Folder::new(directory), Checkpoint::beside(directory).read())
+    let found = Inspection::read(&ReadOnly(directory.to_owned()), Checkpoint::beside(directory).read())
         .and_then(Inspection::intact)
         .map_err(|error| MigrationError::io("read", directory)(error.into()))?;
     if found.vote.is_some_and(|stored| stored.floor > found.last()) {

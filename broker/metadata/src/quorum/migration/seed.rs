@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 
 use openraft::{Membership, SnapshotMeta, StoredMembership};
 use wire::ids::BrokerId;
@@ -66,13 +65,13 @@ impl Seed<'_> {
         Footprint { log_bytes: bytes + bytes / 2, snapshot_bytes: bytes + bytes / 4 + 1024 }
     }
 
-    pub(super) fn write(&self, directory: &Path, file_bytes: u64) -> io::Result<()> {
-        let (disk, Footprint { log_bytes, snapshot_bytes }) = (Folder::new(directory), self.footprint());
-        let blank = Inspection::read(&disk, None)?;
+    pub(super) fn write(&self, disk: &Folder, file_bytes: u64) -> io::Result<()> {
+        let Footprint { log_bytes, snapshot_bytes } = self.footprint();
+        let blank = Inspection::read(disk, None)?;
         let vote = Vote { term: self.term.unsigned_abs().into(), voted_for: None, elected: false };
-        Slots::reset(&disk, &blank.vote_files, VOTE_BYTES, &encode(&StoredVote { vote, floor: None }))?;
-        Slots::reset(&disk, &blank.log_files, log_bytes.max(file_bytes), &encode(&Some(self.last())))?;
+        Slots::reset(disk, &blank.vote_files, VOTE_BYTES, &encode(&StoredVote { vote, floor: None }))?;
+        Slots::reset(disk, &blank.log_files, log_bytes.max(file_bytes), &encode(&Some(self.last())))?;
         let capacity_bytes = snapshot_bytes.max(file_bytes);
-        Ok(Slots::reset(&disk, &blank.snapshot_files, capacity_bytes, &self.stored_snapshot())?)
+        Ok(Slots::reset(disk, &blank.snapshot_files, capacity_bytes, &self.stored_snapshot())?)
     }
 }

@@ -15,8 +15,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::{MigrationError, Owner};
-use crate::quorum::Checkpoint;
 use crate::quorum::disk::timestamped;
+use crate::quorum::{Checkpoint, Folder};
 
 /// An empty file that keeps Apache Kafka from starting. Kafka treats it as a segment, fails to parse its name, and
 /// exits with an error that shows the name.
@@ -81,11 +81,11 @@ impl<'a> Replacement<'a> {
         sync(self.directory)
     }
 
-    fn stage(&self, write: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+    fn stage(&self, folder: &Folder, write: impl FnOnce(&Folder) -> io::Result<()>) -> io::Result<()> {
         let part = self.staged("part");
         fs::create_dir(&part)?;
         fs::create_dir(self.backup())?;
-        write(&part)?;
+        write(&folder.within(&part))?;
         sync(&part)?;
         lock_out_kafka(self.directory)?;
         self.advance("part", "ready")
@@ -128,11 +128,12 @@ pub fn is_interrupted(directory: &Path) -> bool {
     Replacement::unfinished(directory).is_ok_and(|all| !all.is_empty())
 }
 
-/// Completes or discards an import or export that was interrupted. The node must be stopped.
+/// Completes or discards an import or export that was interrupted.
 ///
 /// # Errors
 /// When the directory cannot be written.
-pub fn finish_interrupted(directory: &Path) -> Result<(), MigrationError> {
+pub fn finish_interrupted(folder: &Folder) -> Result<(), MigrationError> {
+    let directory = folder.directory();
     if !directory.is_dir() {
         return Ok(());
     }
@@ -141,15 +142,16 @@ pub fn finish_interrupted(directory: &Path) -> Result<(), MigrationError> {
         .map_err(MigrationError::io("complete an import or export in", directory))
 }
 
-/// Replaces the files in `directory` with those that `write` creates. Returns the old files' backup directory.
+/// Replaces the files in `folder` with those that `write` creates. Returns the old files' backup directory.
 pub(super) fn replace_files(
-    directory: &Path,
+    folder: &Folder,
     owner: Owner,
-    write: impl FnOnce(&Path) -> io::Result<()>,
+    write: impl FnOnce(&Folder) -> io::Result<()>,
 ) -> Result<PathBuf, MigrationError> {
+    let directory = folder.directory();
     let name = timestamped(if owner == Owner::Plimsoll { IMPORT } else { EXPORT });
     let replacement = Replacement { directory, name };
-    let staged = replacement.stage(write);
+    let staged = replacement.stage(folder, write);
     let finished = replacement.finish();
     staged.and(finished).map_err(MigrationError::io("replace the files in", directory))?;
     Ok(replacement.backup())
