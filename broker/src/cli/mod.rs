@@ -25,6 +25,7 @@ mod server;
 mod single_node;
 mod status;
 mod strays;
+mod systemd;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -33,14 +34,14 @@ use admin::commands::{
     AclCommand, ConfigCommand, GroupCommand, PartitionCommand, TopicCommand, TransactionCommand, UserCommand,
 };
 use clap::{CommandFactory as _, Parser, Subcommand};
-use sd_notify::NotifyState;
 use storage::DirectoryLocks;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Properties;
 use crate::memory::BUDGET;
-use crate::node::{Node, Prepared};
+use crate::node::{Node, Prepared, loading};
 use noun::Noun;
 
 /// A Kafka-compatible broker that stays up when its disks fill.
@@ -254,28 +255,28 @@ async fn run_node(
     };
     let mut hang_up = std::pin::pin!(hang_up::listen()?);
     let stopping = CancellationToken::new();
+    let (progress, watched) = watch::channel(loading("starting"));
+    let reporter = systemd::Reporter::start(watched);
     let second_signal = async {
         tokio::select! {
             () = stop_signal() => {}
             () = &mut hang_up => {}
         }
-        notify_systemd(NotifyState::Stopping);
+        reporter.stopping("stopping before it has started");
         stopping.cancel();
         stop_signal().await;
     };
-    let starting = Node::start_prepared(properties, Prepared { locks }, stopping.cancelled());
+    let starting =
+        Node::start_prepared(properties, Prepared { locks, progress: Some(progress) }, stopping.cancelled());
     let Some(node) = unless_signalled(starting, second_signal).await?? else { return Ok(()) };
     started(&node);
-    notify_systemd(NotifyState::Ready);
-    notify_systemd(NotifyState::Status("running"));
     // SIGHUP starts the shutdown like SIGINT and SIGTERM. Unlike them, a second SIGHUP does not cut the shutdown
     // short, because a closing terminal sends several.
     tokio::select! {
         () = stop_signal() => {}
         () = hang_up => tracing::info!("received SIGHUP; shutting down"),
     }
-    notify_systemd(NotifyState::Stopping);
-    notify_systemd(NotifyState::Status("handing over its partitions, and stopping"));
+    reporter.stopping("handing over its partitions, and stopping");
     tokio::select! {
         () = node.until_safe_to_stop() => {}
         () = stop_signal() => tracing::warn!("received a second signal; shutting down without waiting"),
@@ -290,12 +291,5 @@ async fn unless_signalled<T>(
     tokio::select! {
         result = work => Ok(result),
         () = signal => Err(anyhow::anyhow!("exiting before shutdown completed")),
-    }
-}
-
-/// Reports the service state to systemd. Does nothing if systemd did not start the process.
-fn notify_systemd(state: NotifyState<'_>) {
-    if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "cannot notify systemd");
     }
 }

@@ -159,6 +159,11 @@ impl Controllers {
         }
     }
 
+    /// Whether an active controller is known.
+    pub(crate) fn has_active(&self) -> bool {
+        self.active.borrow().is_some()
+    }
+
     /// The versions of the active controller, if one is known.
     pub(crate) fn forwarded_versions(&self) -> Option<ForwardedVersions> {
         Some(self.active.borrow().as_ref()?.versions.clone())

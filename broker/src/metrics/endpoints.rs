@@ -46,8 +46,8 @@ impl Endpoints {
     }
 
     /// Makes the probes fail, with the current start-up step as the reason.
-    pub(crate) fn starting(&self, step: &'static str) {
-        self.set_checks(Arc::new(move || Err(format!("starting: {step}"))), None);
+    pub(crate) fn starting(&self, step: impl Fn() -> String + Send + Sync + 'static) {
+        self.set_checks(Arc::new(move || Err(format!("starting: {}", step()))), None);
     }
 
     pub(crate) fn set_checks(&self, health: Health, readiness: Option<Health>) {

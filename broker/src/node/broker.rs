@@ -14,7 +14,8 @@ use wire::ids::BrokerId;
 use super::known_directories::KnownDirectories;
 use super::listeners::{self, Listeners};
 use super::{
-    ServedMetrics, SharedBallast, StartError, advertised, directories, health, settings, settings_watch,
+    ServedMetrics, SharedBallast, StartError, advertised, directories, health, progress, settings,
+    settings_watch,
 };
 use crate::api::broker::Broker;
 use crate::api::policy::Authorization;
@@ -99,7 +100,7 @@ impl RunningBroker {
         let tiering = Tiering::open(&config, &properties, &cluster_id)?;
         let listeners = listeners::bind_all(&node.listeners, &config, &security, &levels).await?;
 
-        metrics.starting("loading the log directories");
+        metrics.starting(progress::loading("loading the log directories"));
         let logs = open_logs(locks, &config, &levels, &cluster_id, defaults.clone(), &ballast).await?;
         let known_directories = KnownDirectories::update(directories(&config), &blank_directories);
         if cancel.is_cancelled() {
@@ -113,7 +114,7 @@ impl RunningBroker {
             cluster_id: cluster_id.clone(),
             rack: config.broker_rack.clone(),
             listeners: listeners.iter().map(|listener| advertised(&node, listener)).collect(),
-            controllers,
+            controllers: controllers.clone(),
             heartbeat_interval: settings::duration(config.broker_heartbeat_interval_ms.into()),
             previous_epoch: logs.last_epoch(),
         };
@@ -207,7 +208,9 @@ impl RunningBroker {
 
         let server =
             Arc::new(Server { metrics: metrics.add_broker(&broker, &admission), admission, service: broker });
-        metrics.starting("waiting for the controller to unfence the broker");
+        let configured = &server.service.node.controllers;
+        let addresses = if configured.is_empty() { &controllers } else { configured };
+        metrics.starting(progress::of_joining_broker(&running, addresses));
         // Wait until the broker is unfenced before accepting clients. A client that connected earlier would get
         // metadata without partition leaders.
         let mut broker_status = running.lifecycle.broker_status();

@@ -1,14 +1,16 @@
 //! Serves a node's metrics and health probes. The server starts before the broker and the controller, and stops after
 //! them.
 
+use std::fmt;
 use std::sync::Arc;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::registry::Registry;
+use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use super::{RunningBroker, RunningController, StartError, health};
+use super::{Progress, RunningBroker, RunningController, StartError, health, progress};
 use crate::api::broker::Broker;
 use crate::api::controller::ControllerNode;
 use crate::config::BrokerConfig;
@@ -21,8 +23,8 @@ use crate::network::{Admission, ServerMetrics, Service as _, SocketOptions};
 const PREFIX: &str = "plimsoll";
 
 /// A node's HTTP endpoints for metrics and health checks. They are served only if `metrics.listener` is set.
-#[derive(Debug)]
 pub(super) struct ServedMetrics {
+    progress: Option<watch::Sender<Progress>>,
     endpoints: Arc<Endpoints>,
     is_served: bool,
     tasks: TaskTracker,
@@ -30,14 +32,28 @@ pub(super) struct ServedMetrics {
     stop: DropGuard,
 }
 
+impl fmt::Debug for ServedMetrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ServedMetrics").field("is_served", &self.is_served).finish_non_exhaustive()
+    }
+}
+
 impl ServedMetrics {
-    pub(super) async fn start(config: &BrokerConfig) -> Result<Self, StartError> {
+    pub(super) async fn start(
+        config: &BrokerConfig,
+        progress: Option<watch::Sender<Progress>>,
+    ) -> Result<Self, StartError> {
         let endpoints = Endpoints::new();
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
         let address = config.metrics_listener.as_deref().filter(|address| !address.is_empty());
-        let metrics =
-            Self { endpoints, is_served: address.is_some(), tasks, stop: stop.clone().drop_guard() };
+        let metrics = Self {
+            progress,
+            endpoints,
+            is_served: address.is_some(),
+            tasks,
+            stop: stop.clone().drop_guard(),
+        };
         metrics.add(ProcessCollector::new(config, &metrics.endpoints));
         if let Some(address) = address {
             // As in `listeners`, an empty host means all interfaces.
@@ -102,10 +118,9 @@ impl ServedMetrics {
     }
 
     /// Records the current start-up step. Health probes and `systemctl status` name it until the node has started.
-    pub(super) fn starting(&self, step: &'static str) {
-        self.endpoints.starting(step);
-        // Ignore the result: a failure is reported when the node says that it is ready.
-        let _ = sd_notify::notify(&[sd_notify::NotifyState::Status(step)]);
+    pub(super) fn starting(&self, progress: Progress) {
+        self.publish(Arc::clone(&progress));
+        self.endpoints.starting(move || progress().text().to_owned());
     }
 
     pub(super) fn started(&self, controller: Option<&RunningController>, broker: Option<&RunningBroker>) {
@@ -113,6 +128,13 @@ impl ServedMetrics {
         // to be ready.
         let readiness = controller.filter(|_| broker.is_none()).map(health::has_leader);
         self.endpoints.set_checks(health::probe(controller, broker), readiness);
+        self.publish(progress::of_started(controller, broker));
+    }
+
+    fn publish(&self, progress: Progress) {
+        if let Some(sender) = &self.progress {
+            sender.send_replace(progress);
+        }
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

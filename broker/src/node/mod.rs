@@ -7,6 +7,7 @@ mod health;
 mod known_directories;
 mod listeners;
 mod metrics;
+mod progress;
 mod settings;
 mod settings_watch;
 mod stop_guard;
@@ -18,6 +19,7 @@ use std::time::{Duration, Instant};
 
 use directory_lock::{DirectoryLock, InUse, LockError};
 use storage::{DirectoryLocks, MetaProperties, MetaPropertiesError};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{
@@ -35,6 +37,7 @@ pub use controller::InitialVotersError;
 pub(crate) use controller::quorum_path;
 use controller::{RunningController, Shared};
 use metrics::ServedMetrics;
+pub(crate) use progress::{Progress, Stage, loading};
 
 /// How long a stop waits for the logs to load, which cannot be cancelled. It takes the place of
 /// `controlled.shutdown.wait.ms`.
@@ -110,6 +113,8 @@ pub struct Node {
 pub(crate) struct Prepared {
     /// The result of [`lock_directories`], if the command has written to the directories.
     pub(crate) locks: Option<Arc<DirectoryLocks>>,
+    /// Where the node publishes its progress.
+    pub(crate) progress: Option<watch::Sender<Progress>>,
 }
 
 impl Node {
@@ -168,7 +173,7 @@ impl Node {
         let node = NodeConfig::read(&config)?;
 
         // The probes must answer even if a disk hangs. A second process is told of the directory, not of their port.
-        let metrics = ServedMetrics::start(&config).await;
+        let metrics = ServedMetrics::start(&config, prepared.progress).await;
         let locks =
             prepared.locks.map_or_else(|| lock_directories(&config, &node), Ok).map_err(LockError::from)?;
         let metrics = metrics?;
@@ -197,7 +202,7 @@ impl Node {
         let ballast = SharedBallast::new(own_log_dirs, &locks);
         let mut controller = None;
         if node.is_controller {
-            metrics.starting("loading the metadata log");
+            metrics.starting(loading("loading the metadata log"));
             let shared = Shared {
                 admission: &controller_admission,
                 security: &security,

@@ -8,6 +8,7 @@ mod open_files;
 mod overload;
 mod restarts;
 mod second_process;
+mod systemd;
 
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;

@@ -211,28 +211,6 @@ async fn the_images_metrics_listener_applies_only_if_the_mounted_file_has_none()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn systemd_is_told_what_a_starting_node_waits_for() {
-    let mut nodes = cluster([BOTH, "controller"], &[]);
-    let path = nodes[0].home.path().join("notify");
-    let socket = tokio::net::UnixDatagram::bind(&path).unwrap();
-    let until_told = async |wanted: &str| {
-        let mut message = [0; 256];
-        let received = async {
-            while !message.starts_with(wanted.as_bytes()) {
-                socket.recv(&mut message).await.unwrap();
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(60), received).await.expect(wanted);
-    };
-    nodes[0].set(&[("NOTIFY_SOCKET", path.to_str().unwrap())]);
-    nodes[0].start();
-    until_told("STATUS=waiting for the controller").await;
-    nodes[1].start();
-    until_told("READY=1").await;
-    until_told("STATUS=running").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn an_acknowledged_trim_survives_a_kill() {
     use kafka_protocol::messages::DeleteRecordsRequest;
     use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
