@@ -82,6 +82,9 @@ keys! {
     /// Action at start-up for a log directory that has no room for its ballast and was not saturated before.
     /// If it is not set, a directory that holds logs starts saturated.
     log_dir_ballast_startup_failure: String = "log.dir.ballast.startup.failure", OneOf(&["shutdown", "saturate"]), Some("shutdown"), ReadOnly;
+    /// Milliseconds that a write or sync of little data may take. A directory whose writes or syncs keep taking longer is
+    /// reported as slow.
+    log_dir_slow_threshold_ms: i64 = "log.dir.slow.threshold.ms", Long(1), Some("250"), ReadOnly;
     /// Milliseconds that one disk operation may take before its directory counts as stalled and gives up
     /// leadership.
     log_dir_stall_timeout_ms: i64 = "log.dir.stall.timeout.ms", Long(1), Some("20000"), ReadOnly;

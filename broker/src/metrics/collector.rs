@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use metadata::{Holds, Movement};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, NoLabelSet};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
 use storage::{DirectoryStatus, IoTimes};
 
@@ -182,20 +182,24 @@ fn encode_directories(encoder: &mut DescriptorEncoder<'_>, directories: &[Direct
 }
 
 fn encode_io_times(encoder: &mut DescriptorEncoder<'_>, directories: &[IoTimes]) -> fmt::Result {
+    let labels = |directory: &IoTimes, operation: String| {
+        [("path", directory.path.display().to_string()), ("operation", operation)]
+    };
+    let jobs = directories.iter().flat_map(|it| {
+        [("read", &it.reads), ("write", &it.writes)].map(|(job, times)| (labels(it, job.to_owned()), times))
+    });
     let help =
         "Time that a log directory's I/O threads spend on one read, or on the queued writes of one log";
-    let mut family =
-        encoder.encode_descriptor("log_directory_io_time_seconds", help, None, MetricType::Histogram)?;
-    for directory in directories {
-        for (operation, times) in [("read", &directory.reads), ("write", &directory.writes)] {
-            let labels =
-                [("path", directory.path.display().to_string()), ("operation", operation.to_owned())];
-            let count = times.buckets.iter().map(|(_, count)| count).sum();
-            let mut histogram = family.encode_family(&labels)?;
-            histogram.encode_histogram::<NoLabelSet>(times.sum.as_secs_f64(), count, &times.buckets, None)?;
-        }
-    }
-    Ok(())
+    encoder.histograms("log_directory_io_time_seconds", help, jobs)?;
+
+    let calls = directories
+        .iter()
+        .flat_map(|it| it.calls.iter().map(move |latency| (labels(it, latency.call.to_string()), latency)));
+    let help = "Time that one write or sync system call takes in a log directory";
+    let times = calls.clone().map(|(labels, latency)| (labels, &latency.times));
+    encoder.histograms("log_directory_latency_seconds", help, times)?;
+    let help = "1 while a log directory's writes or syncs are persistently slow";
+    encoder.gauges("log_directory_slow", help, calls.map(|(labels, it)| (labels, i64::from(it.is_slow))))
 }
 
 /// Collects the connection metrics of a controller-only node.

@@ -88,7 +88,15 @@ impl ControllerCollector {
         )?;
         let current = member.storage_state();
         let states = STATES.map(|(state, name)| ([("state", name)], i64::from(state == current)));
-        encoder.gauges("metadata_dir_state", "1 for the current state of the metadata directory", states)
+        encoder.gauges("metadata_dir_state", "1 for the current state of the metadata directory", states)?;
+
+        let report = self.controller.latency.report();
+        let calls = report.iter().map(|latency| ([("operation", latency.call.to_string())], latency));
+        let help = "Time that one write or sync of the quorum's files takes";
+        let times = calls.clone().map(|(labels, latency)| (labels, &latency.times));
+        encoder.histograms("metadata_dir_latency_seconds", help, times)?;
+        let help = "1 while the metadata directory's writes or syncs are persistently slow";
+        encoder.gauges("metadata_dir_slow", help, calls.map(|(labels, it)| (labels, i64::from(it.is_slow))))
     }
 }
 

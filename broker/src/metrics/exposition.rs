@@ -4,6 +4,7 @@ use std::fmt;
 
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLabelSet, NoLabelSet};
 use prometheus_client::metrics::MetricType;
+use storage::JobTimes;
 
 pub(super) trait Exposition {
     /// Writes a gauge without labels. Values above `i64::MAX` are clamped.
@@ -23,6 +24,13 @@ pub(super) trait Exposition {
         name: &str,
         help: &str,
         samples: impl IntoIterator<Item = (L, u64)>,
+    ) -> fmt::Result;
+
+    fn histograms<'a, L: EncodeLabelSet>(
+        &mut self,
+        name: &str,
+        help: &str,
+        samples: impl IntoIterator<Item = (L, &'a JobTimes)>,
     ) -> fmt::Result;
 }
 
@@ -58,6 +66,20 @@ impl Exposition for DescriptorEncoder<'_> {
         let mut family = self.encode_descriptor(name, help, None, MetricType::Counter)?;
         samples.into_iter().try_for_each(|(labels, value)| {
             family.encode_family(&labels)?.encode_counter::<NoLabelSet, _, u64>(&value, None)
+        })
+    }
+
+    fn histograms<'a, L: EncodeLabelSet>(
+        &mut self,
+        name: &str,
+        help: &str,
+        samples: impl IntoIterator<Item = (L, &'a JobTimes)>,
+    ) -> fmt::Result {
+        let mut family = self.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        samples.into_iter().try_for_each(|(labels, times)| {
+            let count = times.buckets.iter().map(|(_, count)| count).sum();
+            let mut histogram = family.encode_family(&labels)?;
+            histogram.encode_histogram::<NoLabelSet>(times.sum.as_secs_f64(), count, &times.buckets, None)
         })
     }
 }

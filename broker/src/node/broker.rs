@@ -162,6 +162,7 @@ impl RunningBroker {
             connections: TaskTracker::new(),
         };
         metrics.add_problems(health::problems(&running));
+        metrics.add_problems(health::of_slow_directories(&logs, BrokerId(config.node_id)));
         metrics.add_problems(known_directories.problems());
         running.connections.spawn(known_directories.retry(running.stop.clone()));
 
@@ -282,6 +283,7 @@ async fn open_logs(
     ballast.opened(&logs);
 
     logs.set_stall_timeout(settings::duration(config.log_dir_stall_timeout_ms));
+    logs.set_slow_threshold(settings::duration(config.log_dir_slow_threshold_ms));
     logs.set_io_threads(settings::io_threads(config, levels));
     logs.set_compaction_memory(settings::compaction_memory_bytes(levels));
     storage::log::limit_tail_caches(BUDGET.cache_bytes());

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use storage::{DirectoryStatus, DirectoryUnavailable};
+use storage::{DirectoryStatus, DirectoryUnavailable, LogManager};
+use wire::ids::BrokerId;
 
 use super::{RunningBroker, RunningController};
 use crate::metrics::{Health, Problems};
@@ -58,6 +59,18 @@ pub(super) fn problems(broker: &RunningBroker) -> Problems {
             .chain(coordinators.problems())
             .chain(replicas.problems())
             .collect()
+    })
+}
+
+/// Returns a callback that lists the log directories whose disks are persistently slow.
+pub(super) fn of_slow_directories(logs: &Arc<LogManager>, broker: BrokerId) -> Problems {
+    let logs = Arc::clone(logs);
+    Arc::new(move || {
+        let slow = logs.slow_directories().into_iter();
+        slow.map(|(path, what)| {
+            format!("log directory {} of broker {broker} is slow: {what}", path.display())
+        })
+        .collect()
     })
 }
 

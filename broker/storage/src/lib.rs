@@ -9,6 +9,8 @@ pub mod cpu_cache;
 mod deprecated;
 mod directory;
 mod file;
+mod histogram;
+mod latency;
 pub mod log;
 mod manager;
 mod partition;
@@ -19,10 +21,12 @@ pub use clock::now_ms;
 pub use config::{BallastFailure, StorageConfig};
 pub use directory::{
     DirectoryHandle, DirectoryLocks, DirectoryStatus, DirectoryUnavailable, Displacement, Event, Inodes,
-    IoTimes, JobTimes, LockFailure, MetaProperties, MetaPropertiesError, OpenDirectoryError, RestoreError,
-    State, ballast_bytes, release_ballast, remove_ballast,
+    IoTimes, LockFailure, MetaProperties, MetaPropertiesError, OpenDirectoryError, RestoreError, State,
+    ballast_bytes, release_ballast, remove_ballast,
 };
 pub use file::FileError;
+pub use histogram::JobTimes;
+pub use latency::{CallLatency, DiskCall, Latency};
 pub use log::{
     AbortedTransaction, AppendError, Appended, Damage, EpochGap, FILES_PER_SEGMENT, History, Incoming,
     LocalSegment, LogConfig, Origin, PendingDeletions, Producer, Restored, SendError, Slice, TimedOffset,

@@ -5,5 +5,6 @@ mod metrics;
 mod probes;
 pub(crate) mod process;
 pub(crate) mod requests;
+mod slow_disk;
 mod start;
 mod status;

@@ -74,12 +74,18 @@ tests:
       - {series: 'plimsoll_log_directory_total_inodes{instance="good"}', values: 1000x30}
       - {series: 'plimsoll_log_directory_watermark_level{instance="bad"}', values: 2x30}
       - {series: 'plimsoll_log_directory_watermark_level{instance="good"}', values: 1x30}
-      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="bad"}', values: 0+50x30}
-      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="bad"}', values: 0+50x30}
-      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="good"}', values: 0+50x30}
-      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="good"}', values: 0+50000x30}
-      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="idle"}', values: 1x30}
-      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="idle"}', values: 1x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="bad", operation="read"}', values: 0+50x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="bad", operation="read"}', values: 0+50x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="good", operation="read"}', values: 0+50x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="good", operation="read"}', values: 0+50000x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="idle", operation="read"}', values: 1x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="idle", operation="read"}', values: 1x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_sum{instance="good", operation="write"}', values: 0+50x30}
+      - {series: 'plimsoll_log_directory_io_time_seconds_count{instance="good", operation="write"}', values: 0+5x30}
+      - {series: 'plimsoll_log_directory_slow{instance="bad", operation="write"}', values: 0x25 1x4}
+      - {series: 'plimsoll_log_directory_slow{instance="good", operation="sync"}', values: 0x28 1 1}
+      - {series: 'plimsoll_controller_metadata_dir_slow{instance="bad", operation="sync"}', values: 1x30}
+      - {series: 'plimsoll_controller_metadata_dir_slow{instance="good", operation="sync"}', values: 0x28 1 1}
       - {series: 'plimsoll_unrepairable_offsets{instance="bad"}', values: 7x30}
       - {series: 'plimsoll_unrepairable_offsets{instance="good"}', values: 0x30}
       - {series: 'plimsoll_stray_logs{instance="bad"}', values: 1x30}
@@ -94,7 +100,9 @@ tests:
           - {labels: '{alertname="PlimsollLogDirectoryShortOfInodes", instance="bad", path="/d"}', value: 1}
           - {labels: '{alertname="PlimsollLogDirectoryShortOfInodes", instance="bad", path="/e"}', value: 1}
           - {labels: '{alertname="PlimsollLogDirectoryNearlyFull", instance="bad"}', value: 1}
-          - {labels: '{alertname="PlimsollLogDirectorySlow", instance="bad"}', value: 1}
+          - {labels: '{alertname="PlimsollLogDirectorySlow", instance="bad", operation="read"}', value: 1}
+          - {labels: '{alertname="PlimsollLogDirectorySlow", instance="bad", operation="write"}', value: 1}
+          - {labels: '{alertname="PlimsollMetadataDirectorySlow", instance="bad", operation="sync"}', value: 1}
           - {labels: '{alertname="PlimsollUnrepairableRecords", instance="bad"}', value: 1}
           - {labels: '{alertname="PlimsollStrayLogs", instance="bad"}', value: 1}
     alert_rule_test:

@@ -116,12 +116,23 @@ groups:
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsolllogdirectoryfailed
 
       - alert: PlimsollLogDirectorySlow
-        expr: rate(plimsoll_log_directory_io_time_seconds_sum[5m]) / rate(plimsoll_log_directory_io_time_seconds_count[5m]) > 0.5
-        for: 10m
+        # The broker judges its writes and syncs. Reads are judged here, over longer than one slow read stays in a rate.
+        expr: >-
+          plimsoll_log_directory_slow == 1 or
+          rate(plimsoll_log_directory_io_time_seconds_sum{operation="read"}[2m]) / rate(plimsoll_log_directory_io_time_seconds_count[2m]) > 0.5
+        for: 3m
         labels: {severity: warning}
         annotations:
-          summary: "A {{ $labels.operation }} in {{ $labels.path }} on {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "The {{ $labels.operation }}s in {{ $labels.path }} on {{ $labels.instance }} are slow"
           runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsolllogdirectoryslow
+
+      - alert: PlimsollMetadataDirectorySlow
+        expr: plimsoll_controller_metadata_dir_slow == 1
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.operation }}s in the metadata directory of {{ $labels.instance }} are slow"
+          runbook_url: file:///usr/share/doc/plimsoll/operating/alerts.md#plimsollmetadatadirectoryslow
 
       - alert: PlimsollOfflinePartitions
         expr: max without (instance, pod, kubernetes_pod_name) (plimsoll_offline_partitions or plimsoll_controller_offline_partitions) > 0

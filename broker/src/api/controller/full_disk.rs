@@ -13,6 +13,7 @@ use metadata::quorum::{Disk, DiskFile, Folder, capacity_bytes};
 use parking_lot::Mutex;
 use rand::{Rng as _, SeedableRng as _};
 use rustix::fs::{FsWord, IFlags, ioctl_getflags, ioctl_setflags};
+use storage::{DiskCall, Latency};
 
 use super::capacity::{AMPLE_BYTES, free_bytes, free_bytes_around};
 
@@ -44,6 +45,7 @@ pub(super) struct ReclaimingDisk {
     folder: Folder,
     directory: PathBuf,
     log_directories: Option<Arc<dyn LogDirectories>>,
+    pub(super) latency: Arc<Latency>,
     /// Serializes resizing of the reserve file.
     resizing: Arc<Mutex<()>>,
 }
@@ -59,7 +61,13 @@ impl ReclaimingDisk {
         {
             tracing::debug!(%error, "cannot turn off copy-on-write for the quorum's files");
         }
-        Self { folder, directory: directory.to_owned(), log_directories, resizing: Arc::default() }
+        Self {
+            folder,
+            directory: directory.to_owned(),
+            log_directories,
+            latency: Arc::default(),
+            resizing: Arc::default(),
+        }
     }
 
     /// Extends the reserve file to its full size, if the filesystem may be copy-on-write and has ample space. Does
@@ -179,7 +187,7 @@ impl DiskFile for ReclaimingFile {
         // extends the file could use up the whole reserve, and the quorum can keep running without growing its files.
         let is_overwrite = || self.length().is_ok_and(|length| at + bytes.len() as u64 <= length);
         loop {
-            match self.file.write_at(bytes, at) {
+            match self.disk.latency.measure(DiskCall::Write, bytes.len(), || self.file.write_at(bytes, at)) {
                 Err(error) if is_full(&error) && is_overwrite() && self.disk.reclaim(&self.path, &error) => {}
                 result => return result,
             }
@@ -194,7 +202,7 @@ impl DiskFile for ReclaimingFile {
     /// failed sync cannot safely be retried. The error takes the controller out of the quorum, and the released space
     /// lets it rewrite its state when it rejoins.
     fn sync(&self) -> io::Result<()> {
-        self.file.sync().inspect_err(|error| {
+        self.disk.latency.measure(DiskCall::Sync, 0, || self.file.sync()).inspect_err(|error| {
             if is_full(error) {
                 self.disk.reclaim(&self.path, error);
             }

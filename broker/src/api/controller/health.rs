@@ -44,7 +44,10 @@ impl ControllerNode {
         let differences = differences.into_iter().map(|(id, configured, stored)| {
             format!("node {} has controller {id} at {configured}, the quorum at {stored}", self.id)
         });
-        brokers.chain(controllers).chain(differences).collect()
+        let slow = self.latency.problem();
+        let slow =
+            slow.map(|what| format!("the metadata directory of controller {} is slow: {what}", self.id));
+        brokers.chain(controllers).chain(differences).chain(slow).collect()
     }
 
     pub(crate) fn member(&self) -> &Member {

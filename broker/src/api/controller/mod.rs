@@ -35,6 +35,7 @@ mod refusals;
 mod room;
 mod rules;
 mod scram;
+mod slow_disk;
 mod tokens;
 mod update_features;
 mod voters;
@@ -148,6 +149,8 @@ pub struct ControllerNode {
     security: Option<Arc<NodeSecurity>>,
     member: Arc<Member>,
     pub(crate) files: Arc<ControllerFiles>,
+    /// The latency of the quorum's writes and syncs.
+    pub(crate) latency: Arc<storage::Latency>,
     controller: Controller,
     images: Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>,
     authorization: Authorization,
@@ -225,6 +228,7 @@ impl ControllerNode {
 
         let election = milliseconds(config.controller_quorum_election_timeout_ms.into());
         let disk = ReclaimingDisk::new(folder.clone(), &path, log_directories);
+        disk.latency.set_threshold(milliseconds(config.log_dir_slow_threshold_ms));
         let quorum = QuorumConfig {
             id: NodeId(config.node_id),
             disk: Arc::new(disk.clone()),
@@ -274,6 +278,10 @@ impl ControllerNode {
         let cluster_id = settings.cluster_id;
         let observers = Mutex::default();
         let stop = CancellationToken::new();
+        let latency = Arc::clone(&disk.latency);
+        tokio::spawn(
+            stop.clone().run_until_cancelled_owned(slow_disk::watch(Arc::clone(&latency), folder.clone())),
+        );
         let files = ControllerFiles::new(folder, identity);
         tokio::spawn(stop.clone().run_until_cancelled_owned(guard(Arc::clone(&files), disk.clone())));
         let maintain = checkpoint::maintain(Arc::clone(&member), path.clone());
@@ -289,6 +297,7 @@ impl ControllerNode {
         let node = Arc::new(Self {
             request_errors: RequestErrors::new(Self::APIS, move || Arc::clone(&committed.borrow().image)),
             files,
+            latency,
             contacts,
             voters_room: room::VotersRoom::default(),
             authorization: policy::authorization(config, &member, incarnation),

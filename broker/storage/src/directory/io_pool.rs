@@ -16,8 +16,8 @@ use std::time::Instant;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::io_times::{Histogram, JobTimes};
 use crate::activity::Activity;
+use crate::histogram::{Histogram, JobTimes};
 pub(crate) use backlog::JobLength;
 use deferred::after_ready_tasks;
 use threads::{State, next_job, wake_one};

@@ -1,47 +1,8 @@
-//! The time that a log directory's I/O threads spend on their jobs.
+//! The time that a log directory spends on its jobs and system calls.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-/// The upper bounds of the buckets in microseconds: 100 µs to 26 s. One more bucket has no bound.
-const BOUNDS_US: [u64; 10] =
-    [100, 400, 1_600, 6_400, 25_600, 102_400, 409_600, 1_638_400, 6_553_600, 26_214_400];
-
-/// A histogram that takes no lock.
-#[derive(Debug, Default)]
-pub(crate) struct Histogram {
-    counts: [AtomicU64; BOUNDS_US.len() + 1],
-    sum_us: AtomicU64,
-}
-
-impl Histogram {
-    pub(crate) fn observe(&self, time: Duration) {
-        let time_us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        if let Some(count) = self.counts.get(BOUNDS_US.partition_point(|bound| *bound < time_us)) {
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        self.sum_us.fetch_add(time_us, Ordering::Relaxed);
-    }
-
-    pub(crate) fn snapshot(&self) -> JobTimes {
-        let bounds = BOUNDS_US.iter().map(|bound| *bound as f64 / 1e6).chain([f64::INFINITY]);
-        JobTimes {
-            buckets: bounds.zip(self.counts.iter().map(|count| count.load(Ordering::Relaxed))).collect(),
-            sum: Duration::from_micros(self.sum_us.load(Ordering::Relaxed)),
-        }
-    }
-}
-
-/// The durations of the jobs that have completed.
-#[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub struct JobTimes {
-    /// Each bucket's upper bound in seconds, and the number of jobs between it and the previous bound.
-    pub buckets: Vec<(f64, u64)>,
-    /// The total duration of all jobs.
-    pub sum: Duration,
-}
+use crate::{CallLatency, JobTimes};
 
 /// The job times of one log directory.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,10 +14,17 @@ pub struct IoTimes {
     pub writes: JobTimes,
     /// The durations of reads, except those served from the in-memory cache of recent appends.
     pub reads: JobTimes,
+    /// The latencies of single writes and syncs, on any thread.
+    pub calls: [CallLatency; 2],
 }
 
 impl super::LogDirectory {
     pub(crate) fn io_times(&self) -> IoTimes {
-        IoTimes { path: self.path.clone(), writes: self.writes.times(), reads: self.reads.times() }
+        IoTimes {
+            path: self.path.clone(),
+            writes: self.writes.times(),
+            reads: self.reads.times(),
+            calls: self.latency.report(),
+        }
     }
 }

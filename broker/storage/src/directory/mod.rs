@@ -15,6 +15,7 @@ mod metadata_files;
 mod open;
 mod reserve;
 mod sharing;
+mod slow;
 mod spare;
 mod stall;
 mod state;
@@ -44,7 +45,7 @@ pub use handle::{DirectoryHandle, Displacement};
 pub(crate) use health::Access;
 use io_pool::IoPool;
 pub(crate) use io_pool::{JobLength, SharedJob, Slot, pool_size};
-pub use io_times::{IoTimes, JobTimes};
+pub use io_times::IoTimes;
 pub use locks::{DirectoryLocks, LockFailure};
 pub use meta_properties::{MetaProperties, MetaPropertiesError};
 use metadata_files::MetadataFiles;
@@ -70,6 +71,9 @@ pub(crate) struct LogDirectory {
     /// The I/O threads for reads. They are separate so that reads do not queue behind writes.
     pub(crate) reads: IoPool,
     pub(crate) stall: stall::Stall,
+    pub(crate) latency: crate::Latency,
+    /// Whether a probe of the latency is queued or running. There is at most one, so it needs no slot.
+    is_probing: AtomicBool,
     pub(crate) budgets: Arc<Budgets>,
     index: usize,
     statuses: Arc<Statuses>,

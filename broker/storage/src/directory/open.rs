@@ -111,6 +111,8 @@ impl LogDirectory {
             writes: io_pool("write")?,
             reads: io_pool("read")?,
             stall: Stall::default(),
+            latency: crate::Latency::default(),
+            is_probing: AtomicBool::new(false),
             budgets,
             index,
             statuses,

@@ -109,6 +109,10 @@ impl Reserve {
 }
 
 impl Account for LogDirectory {
+    fn latency(&self) -> &crate::Latency {
+        &self.latency
+    }
+
     fn is_saturated(&self) -> bool {
         self.state() == State::Saturated
     }

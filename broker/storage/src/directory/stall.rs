@@ -4,6 +4,7 @@
 //! needs a lock that a blocked thread may hold, and a saturated directory must still be saturated when its disk
 //! responds again. During a stall new operations are refused, but those already queued still run, in order.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -42,11 +43,17 @@ impl Default for Stall {
 
 impl LogDirectory {
     /// Periodically checks whether any of the directory's threads is stuck in a disk operation, until `sleep` returns
-    /// false. It does no disk I/O itself, so it cannot hang.
-    pub(crate) fn detect_stalls(&self, sleep: impl Fn(Duration) -> bool) {
+    /// false. It also ends the rounds in which the latency is measured. It does no disk I/O itself, so it cannot hang.
+    pub(crate) fn detect_stalls(self: &Arc<Self>, sleep: impl Fn(Duration) -> bool) {
         const INTERVAL: Duration = Duration::from_millis(200);
         let mut responsive = Duration::ZERO;
+        let mut round = Duration::ZERO;
         while sleep(INTERVAL) {
+            round += INTERVAL;
+            if round >= self.latency.round() {
+                round = Duration::ZERO;
+                self.review_latency();
+            }
             self.reads.activity().sample(INTERVAL);
             self.writes.activity().sample(INTERVAL);
             let blocked = self.stall.activity.sample(INTERVAL);

@@ -17,10 +17,10 @@ use rustix::fs::{FallocateFlags, Mode, OFlags};
 use rustix::io::Errno;
 use wire::ids::Offset;
 
-use crate::FileError;
 pub(crate) use crate::file::SYNC;
 use crate::simulation::{self, Change};
 use crate::space::Space;
+use crate::{DiskCall, FileError};
 use account::{Allocation, BLOCK_BYTES, in_blocks};
 use cached_appends::CachedAppends;
 pub(crate) use unreadable::Unreadable;
@@ -298,7 +298,8 @@ impl DiskFile {
             let piece = first.first().map(|piece| piece.get(..allowed_bytes).unwrap_or(piece));
             return rustix::io::pwrite(&self.descriptor, piece.unwrap_or_default(), at);
         }
-        match rustix::io::retry_on_intr(|| rustix::io::pwritev(&self.descriptor, first, at)) {
+        let write = || rustix::io::retry_on_intr(|| rustix::io::pwritev(&self.descriptor, first, at));
+        match account::measured(DiskCall::Write, left_bytes, write) {
             Ok(0) => Err(Errno::NOSPC),
             written => written,
         }
@@ -356,7 +357,7 @@ impl DiskFile {
     fn fdatasync(&self) -> Result<(), Errno> {
         self.has_unsynced_writes.store(false, Ordering::Release);
         check_change("sync", &self.path, Change::Sync(self.as_fd()))?;
-        rustix::fs::fdatasync(&self.descriptor)
+        account::measured(DiskCall::Sync, 0, || rustix::fs::fdatasync(&self.descriptor))
     }
 }
 
@@ -461,7 +462,7 @@ pub(crate) fn remove_to_free(path: &Path) -> Result<(), FileError> {
 pub(crate) fn sync_dir(path: &Path) -> Result<(), FileError> {
     let synced = check_change("sync", path, Change::Metadata).and_then(|()| {
         let dir = rustix::fs::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
-        rustix::fs::fsync(dir)
+        account::measured(DiskCall::Sync, 0, || rustix::fs::fsync(dir))
     });
     synced.map_err(|errno| error(SYNC, path, errno))
 }

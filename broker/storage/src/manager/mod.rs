@@ -133,6 +133,17 @@ impl LogManager {
         }
     }
 
+    /// Sets `log.dir.slow.threshold.ms`.
+    pub fn set_slow_threshold(&self, threshold: Duration) {
+        self.directories.iter().for_each(|directory| directory.latency.set_threshold(threshold));
+    }
+
+    /// The directories whose disks are persistently slow, each with [what is slow](crate::Latency::problem).
+    #[must_use]
+    pub fn slow_directories(&self) -> Vec<(&Path, String)> {
+        self.directories.iter().filter_map(|it| Some((it.path.as_path(), it.slowness()?))).collect()
+    }
+
     /// Sets `num.io.threads`, the size of each read and write pool. `None` sizes them from the CPUs.
     pub fn set_io_threads(&self, threads: Option<usize>) {
         let size = crate::directory::pool_size(threads, self.directories.len());

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::FileError;
+use crate::{DiskCall, FileError, Latency};
 
 /// The unit in which space is charged.
 pub(crate) const BLOCK_BYTES: u64 = 4096;
@@ -49,6 +49,8 @@ pub(crate) struct Allocation {
 
 /// The space of a log directory.
 pub(crate) trait Account {
+    /// Where the directory's writes and syncs are measured.
+    fn latency(&self) -> &Latency;
     /// Whether allocations are charged.
     fn is_saturated(&self) -> bool;
     /// Charges an allocation, or returns false if too little of the reserve is left for `purpose`.
@@ -91,6 +93,14 @@ pub(crate) fn using<T>(purpose: ReserveUse, work: impl FnOnce() -> T) -> T {
         Some((account, _)) => charging(account, purpose, work),
         None => work(),
     }
+}
+
+/// Runs a system call that writes `bytes`, and records its latency for the directory that this thread works in.
+pub(super) fn measured<T>(call: DiskCall, bytes: usize, run: impl FnOnce() -> T) -> T {
+    OPEN.with_borrow(|open| match open {
+        Some((account, _)) => account.latency().measure(call, bytes, run),
+        None => run(),
+    })
 }
 
 fn saturated() -> Option<Open> {
