@@ -12,7 +12,7 @@
 //! let directory = tempfile::tempdir()?;
 //! let lock = DirectoryLock::acquire(directory.path())?;
 //! assert!(matches!(DirectoryLock::acquire(directory.path()), Err(LockError::InUse(_))));
-//! lock.create_file()?; // before the first write
+//! lock.create_file()?; // keeps Apache Kafka out too
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

@@ -9,7 +9,7 @@ use metadata::quorum;
 use storage::DirectoryLocks;
 use wire::ids::{BrokerId, DirectoryId, QUORUM_DIRECTORY, random_uuid, uuid_to_string};
 
-use super::format::{force, lock_for_writing, lost_metadata};
+use super::format::{force, lost_metadata};
 use super::{run_node, server, single_node};
 use crate::config::{self, Properties};
 use crate::node::{Node, StartError};
@@ -176,7 +176,7 @@ fn format(locks: &DirectoryLocks, directory: &Path) -> anyhow::Result<()> {
             node_id: NODE,
             directory_id: Some(DirectoryId::random()),
         };
-        identity.format(&lock_for_writing(locks, directory)?)?;
+        identity.format(&locks.get_or_create(directory)?)?;
     }
     Ok(())
 }

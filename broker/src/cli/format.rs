@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use directory_lock::DirectoryLock;
 use metadata::quorum::migration::Owner;
 use metadata::quorum::{
     Folder, RECOVERY_ADVICE, Voter, force_new_quorum, forced_quorum, has_begun, record_initial_voters,
@@ -139,7 +138,7 @@ impl Format {
             check_bootstrap(&directories(&config), &quorum, is_alone)?;
         }
 
-        let metadata_lock = lock_for_writing(locks, &metadata_dir(&config))?;
+        let metadata_lock = locks.get_or_create(&metadata_dir(&config))?;
         add_users(&users, &config, &node)?;
         if !levels.is_empty() {
             let directory = metadata_dir(&config);
@@ -161,7 +160,7 @@ impl Format {
             }
             // Write `meta.properties` last, so that an interrupted run formats the directory again.
             if is_new {
-                identity.format(&lock_for_writing(locks, &directory)?)?;
+                identity.format(&locks.get_or_create(&directory)?)?;
                 println!("formatted {} for cluster {}", directory.display(), self.cluster_id);
             }
         }
@@ -233,13 +232,6 @@ impl Quorum {
         }
         Ok(Some(initial_voters))
     }
-}
-
-/// Creates a directory and its lock file if they are missing, and returns its lock.
-pub(super) fn lock_for_writing(locks: &DirectoryLocks, directory: &Path) -> anyhow::Result<DirectoryLock> {
-    let lock = locks.get_or_create(directory)?;
-    lock.create_file_unless_full()?;
-    Ok(lock)
 }
 
 /// Saves the `--add-scram` users in a controller's metadata directory. The controller needs them to write a new

@@ -275,7 +275,7 @@ async fn a_running_node_is_left_alone() {
     let node = KafkaNode::unpack("4.4.0");
     let server = Server::start(CURRENT.as_ref(), &node.data).await;
     let (is_success, output) = plimsoll(&node.data, &["migrate", "export"]);
-    assert!(!is_success && output.contains("stop the node first"), "{output}");
+    assert!(!is_success && output.contains("is in use by another process"), "{output}");
     verify(&server).await;
     server.stop(Signal::TERM).await;
 }
