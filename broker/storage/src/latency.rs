@@ -21,7 +21,7 @@ const ROUND_THRESHOLDS: u32 = 20;
 /// A call may take longer than the threshold by the time that its data needs at this rate, which is 50 MB/s.
 const BYTES_PER_MICROSECOND: u64 = 50;
 /// The kernel writes dirty pages back within about 30 seconds, which are this many rounds by default.
-const WRITEBACK_ROUNDS: u64 = 6;
+const WRITEBACK_ROUNDS: usize = 6;
 
 /// A kind of system call whose latency is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,9 @@ pub struct Latency {
     syncs: Calls,
     /// The bytes written in this round.
     round_bytes: AtomicU64,
-    /// An estimate of the bytes of earlier rounds that a sync may have to write, or to wait for.
+    /// The bytes written in each of the last rounds.
+    earlier_bytes: Mutex<[u64; WRITEBACK_ROUNDS]>,
+    /// Their sum, which a sync may have to write, or to wait for.
     dirty_bytes: AtomicU64,
 }
 
@@ -82,6 +84,7 @@ impl Default for Latency {
             writes: Calls::default(),
             syncs: Calls::default(),
             round_bytes: AtomicU64::default(),
+            earlier_bytes: Mutex::default(),
             dirty_bytes: AtomicU64::default(),
         }
     }
@@ -138,8 +141,11 @@ impl Latency {
     /// suspected of it. The caller then writes and syncs a small file, because an idle directory would prove nothing.
     #[must_use]
     pub fn end_round(&self, path: &Path) -> bool {
-        let dirty_bytes = self.dirty_bytes.load(Relaxed) / WRITEBACK_ROUNDS * (WRITEBACK_ROUNDS - 1);
-        self.dirty_bytes.store(dirty_bytes + self.round_bytes.swap(0, Relaxed), Relaxed);
+        let mut earlier_bytes = self.earlier_bytes.lock();
+        earlier_bytes.rotate_right(1);
+        earlier_bytes[0] = self.round_bytes.swap(0, Relaxed);
+        self.dirty_bytes.store(earlier_bytes.iter().sum(), Relaxed);
+        drop(earlier_bytes);
 
         let mut needs_probe = false;
         for call in [DiskCall::Write, DiskCall::Sync] {
@@ -167,6 +173,13 @@ impl Latency {
             needs_probe |= *verdict != Verdict::default();
         }
         needs_probe
+    }
+
+    /// Drops the verdicts, for a disk that has failed altogether.
+    pub(crate) fn forget(&self) {
+        for calls in [&self.writes, &self.syncs] {
+            calls.reviewed.lock().1 = Verdict::default();
+        }
     }
 
     /// The latencies of writes and of syncs.

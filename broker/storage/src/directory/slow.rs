@@ -14,6 +14,9 @@ const PROBE: &str = ".plimsoll_probe";
 impl LogDirectory {
     /// Ends a round of measurements. It does no disk I/O on the calling thread.
     pub(super) fn review_latency(self: &Arc<Self>) {
+        if self.state() == State::Offline {
+            return self.latency.forget();
+        }
         if !self.latency.end_round(&self.path) || self.is_probing.swap(true, Ordering::Relaxed) {
             return;
         }
@@ -30,10 +33,5 @@ impl LogDirectory {
         let file = DiskFile::create(path.clone())?;
         let written = file.write_at(&mut [IoSlice::new(&[0])], 0).and_then(|()| file.sync_new());
         written.and(io::remove(&path))
-    }
-
-    /// Says what is slow, unless the disk has failed altogether.
-    pub(crate) fn slowness(&self) -> Option<String> {
-        if self.state() == State::Offline { None } else { self.latency.problem() }
     }
 }

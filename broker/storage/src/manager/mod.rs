@@ -141,7 +141,7 @@ impl LogManager {
     /// The directories whose disks are persistently slow, each with [what is slow](crate::Latency::problem).
     #[must_use]
     pub fn slow_directories(&self) -> Vec<(&Path, String)> {
-        self.directories.iter().filter_map(|it| Some((it.path.as_path(), it.slowness()?))).collect()
+        self.directories.iter().filter_map(|it| Some((it.path.as_path(), it.latency.problem()?))).collect()
     }
 
     /// Sets `num.io.threads`, the size of each read and write pool. `None` sizes them from the CPUs.
