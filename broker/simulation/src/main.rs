@@ -49,7 +49,7 @@ enum Command {
     },
     /// Print a plan as JSON.
     Plan { plan: String },
-    /// Fail if a seed in ci/known-failures.txt passes.
+    /// Fail if a seed or plan in ci/known-failures.txt passes.
     Recheck,
     /// Run the plan on standard input in this process.
     #[command(hide = true)]
@@ -80,7 +80,8 @@ fn execute(command: Command) -> anyhow::Result<()> {
         Command::Replay { plan, log_level } => {
             let outcome = run::in_child(&load(&plan)?, Some(log_level), None)?;
             outcome.findings.iter().for_each(|finding| println!("{finding}"));
-            println!("{} simulated seconds, trace {:016x}", outcome.simulated_ms / 1000, outcome.trace);
+            let (seconds, settled) = (outcome.simulated_ms / 1000, outcome.settled_percent);
+            println!("{seconds} simulated seconds, {settled}% settled, trace {:016x}", outcome.trace);
             anyhow::ensure!(outcome.findings.is_empty(), "the run fails");
             Ok(())
         }
@@ -89,11 +90,11 @@ fn execute(command: Command) -> anyhow::Result<()> {
             println!("{}", load(&plan)?.to_text());
             Ok(())
         }
-        Command::Recheck => search::known_failures().into_iter().try_for_each(|seed| {
-            let outcome = run::in_child(&Plan::generate(seed), None, None)?;
+        Command::Recheck => search::known_failures().into_iter().try_for_each(|plan| {
+            let outcome = run::in_child(&load(&plan)?, None, None)?;
             anyhow::ensure!(
                 !outcome.findings.is_empty(),
-                "seed {seed} passes: delete its line from ci/known-failures.txt"
+                "{plan} passes: delete its line from ci/known-failures.txt"
             );
             Ok(())
         }),

@@ -21,8 +21,8 @@ pub(crate) fn command(machine: MachineId, words: Vec<String>) -> ProcessId {
 }
 
 /// Starts a node as `plimsoll server` does, except that its stop signal is simulated.
-pub(crate) fn server(machine: MachineId) -> ProcessId {
-    process::spawn(machine, || match serve() {
+pub(crate) fn server(machine: MachineId, properties: &'static str) -> ProcessId {
+    process::spawn(machine, || match serve(properties) {
         Ok(()) => 0,
         Err(error) => {
             tracing::error!("the node does not start: {error:#}");
@@ -31,8 +31,8 @@ pub(crate) fn server(machine: MachineId) -> ProcessId {
     })
 }
 
-fn serve() -> anyhow::Result<()> {
-    let properties = broker::config::load(Path::new(PROPERTIES), &[])?;
+fn serve(properties: &str) -> anyhow::Result<()> {
+    let properties = broker::config::load(Path::new(properties), &[])?;
     let (signal, mut signalled) = oneshot::channel();
     std::thread::spawn(move || {
         process::wait_for_stop_signal();

@@ -12,6 +12,9 @@ use crate::run;
 use crate::world::log::BRANCHES;
 
 const KNOWN_FAILURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../ci/known-failures.txt");
+const KNOWN_PLANS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/known-failures");
+/// The check of retriable errors must apply for this share of the time, in at least half of the runs.
+const SETTLED_PERCENT_MIN: u64 = 10;
 
 #[derive(clap::Args)]
 pub(crate) struct Search {
@@ -27,7 +30,7 @@ pub(crate) struct Search {
     /// Run each seed twice, and fail if the traces differ.
     #[arg(long)]
     twice: bool,
-    /// Fail if an event never takes effect or a rare branch is never reached.
+    /// Fail if an event never takes effect, a rare branch is never reached, or the clusters are rarely settled.
     #[arg(long)]
     require_coverage: bool,
     /// Use this many CPUs instead of all.
@@ -39,24 +42,31 @@ pub(crate) struct Search {
 struct Totals {
     runs: u64,
     simulated_ms: u64,
+    settled_percents: Vec<u64>,
     /// In how many runs each count was above zero.
     reached: BTreeMap<String, u64>,
     failed: BTreeMap<Kind, Vec<u64>>,
     errors: u64,
 }
 
-/// The seeds that ci/known-failures.txt lists.
-pub(crate) fn known_failures() -> BTreeSet<u64> {
+/// The seeds that ci/known-failures.txt lists, and the paths of the plans that it names.
+pub(crate) fn known_failures() -> BTreeSet<String> {
     let text = std::fs::read_to_string(KNOWN_FAILURES).expect("the checkout has the list");
-    let seeds = text.lines().filter_map(|line| line.strip_prefix("simulation ")?.split_whitespace().next());
-    seeds.map(|seed| seed.parse().expect("a known failure of the simulation has a seed")).collect()
+    let words = text.lines().filter_map(|line| line.strip_prefix("simulation ")?.split_whitespace().next());
+    let plan = |word: &str| match word.parse::<u64>() {
+        Ok(_) => word.to_owned(),
+        Err(_) => format!("{KNOWN_PLANS}/{word}.json"),
+    };
+    words.map(plan).collect()
 }
 
 impl Search {
     pub(crate) fn run(&self) -> anyhow::Result<()> {
         let first = self.first.unwrap_or_else(|| rand::random::<u32>().into());
         let known = known_failures();
-        let seeds = Mutex::new((first..first.saturating_add(self.runs)).filter(|seed| !known.contains(seed)));
+        let seeds = Mutex::new(
+            (first..first.saturating_add(self.runs)).filter(|seed| !known.contains(&seed.to_string())),
+        );
         let totals = Mutex::new(Totals::default());
         let began = Instant::now();
         let next_seed = || {
@@ -104,6 +114,7 @@ impl Totals {
             return self.errors += 1;
         };
         self.simulated_ms += outcome.simulated_ms;
+        self.settled_percents.push(outcome.settled_percent);
         outcome.counts.into_keys().for_each(|name| *self.reached.entry(name).or_default() += 1);
         for finding in &outcome.findings {
             println!("seed {seed}: {finding}");
@@ -126,6 +137,9 @@ impl Totals {
             self.simulated_ms as f64 / 60_000.0 / self.runs.max(1) as f64,
             self.runs as f64 * 3600.0 / elapsed.as_secs_f64()
         );
+        self.settled_percents.sort_unstable();
+        let settled_percent = self.settled_percents.get(self.settled_percents.len() / 2).map_or(0, |it| *it);
+        println!("In the median run, the cluster was settled for {settled_percent}% of the clients' time");
         for (kind, seeds) in &self.failed {
             println!(
                 "{kind:?} in seeds {seeds:?}. To shrink the first and replay it: ci/simulate shrink {}",
@@ -136,6 +150,10 @@ impl Totals {
             Vec::from_iter(self.reached.iter().filter(|(_, runs)| **runs == 0).map(|(name, _)| name));
         anyhow::ensure!(self.failed.is_empty() && self.errors == 0, "some seeds fail");
         anyhow::ensure!(!requires_coverage || unreached.is_empty(), "never reached: {unreached:?}");
+        anyhow::ensure!(
+            !requires_coverage || settled_percent >= SETTLED_PERCENT_MIN,
+            "most clusters are settled for less than {SETTLED_PERCENT_MIN}% of the time"
+        );
         Ok(())
     }
 }

@@ -8,6 +8,7 @@ use tracing::field::Field;
 use tracing::{Event, Level, Metadata, span};
 
 use crate::c_library::heap;
+use crate::os::process::ProcessId;
 use crate::os::{clock, threads};
 
 /// The machine that wrote a line. The main thread has none.
@@ -20,6 +21,7 @@ static LINES: Mutex<Vec<Line>> = Mutex::new(Vec::new());
 pub(crate) struct Line {
     pub(crate) time_ms: u64,
     pub(crate) source: Source,
+    pub(crate) process: Option<ProcessId>,
     pub(crate) level: Level,
     pub(crate) text: String,
 }
@@ -68,7 +70,8 @@ impl tracing::Subscriber for Collector {
             };
         });
         let source = threads::current().map(|caller| caller.machine);
-        let line = Line { time_ms: clock::now_ms(), source, level: *event.metadata().level(), text };
+        let process = threads::current().map(|caller| caller.process);
+        let line = Line { time_ms: clock::now_ms(), source, process, level: *event.metadata().level(), text };
         if self.shown.is_some_and(|shown| line.level <= shown) {
             crate::c_library::write_real_stderr(&format!("{line}\n"));
         }

@@ -9,10 +9,9 @@ use crate::os::{self, Object, threads};
 /// Waits for the file's disk, and then runs `work`.
 fn on_file<T>(
     descriptor: c_int,
-    is_sync: bool,
     work: impl FnOnce(&mut os::disk::Disk, OpenFile) -> os::Result<T>,
 ) -> os::Result<T> {
-    wait_for_disk(os::with(|kernel| kernel.file(descriptor))?.disk, is_sync)?;
+    wait_for_disk(os::with(|kernel| kernel.file(descriptor))?.disk, false)?;
     os::with(|kernel| {
         let file = kernel.file(descriptor)?;
         work(&mut kernel.disks[file.disk], file)
@@ -25,13 +24,13 @@ fn seek(descriptor: c_int, position: usize) -> os::Result<()> {
 
 /// Reads at `position`, or at the file's own, which it then advances.
 fn read_file(descriptor: c_int, position: Option<i64>, bytes: &mut [u8]) -> os::Result<isize> {
-    let (start, count) = on_file(descriptor, false, |disk, file| {
+    let (start, count) = on_file(descriptor, |disk, file| {
         let inode = disk.inode(file.inode);
         let start = position.map_or(file.position, |position| position as usize);
         if inode.entries.is_some() {
             Err(libc::EISDIR)
         } else {
-            Ok((start, inode.content.read(start, bytes)))
+            Ok((start, inode.content.read(start, bytes)?))
         }
     })?;
     if position.is_none() {
@@ -41,7 +40,7 @@ fn read_file(descriptor: c_int, position: Option<i64>, bytes: &mut [u8]) -> os::
 }
 
 fn write_file(descriptor: c_int, position: Option<i64>, pieces: &[&[u8]]) -> os::Result<isize> {
-    let (start, count) = on_file(descriptor, false, |disk, file| {
+    let (start, count) = on_file(descriptor, |disk, file| {
         if file.flags & libc::O_ACCMODE == libc::O_RDONLY {
             return Err(libc::EBADF);
         }
@@ -147,7 +146,7 @@ replace! {
     }
 
     fn [ftruncate64](descriptor: c_int, length: i64) -> c_int {
-        on_file(descriptor, false, |disk, file| {
+        on_file(descriptor, |disk, file| {
             disk.truncate(file.inode, length as usize, wall_ms());
             Ok(0)
         })
@@ -162,7 +161,7 @@ replace! {
 
     fn [fallocate64](descriptor: c_int, mode: c_int, position: i64, length: i64) -> c_int {
         let range = position as usize..(position + length) as usize;
-        on_file(descriptor, false, |disk, file| {
+        on_file(descriptor, |disk, file| {
             match mode {
                 libc::FALLOC_FL_KEEP_SIZE if position == 0 => disk.preallocate(file.inode, range.end)?,
                 _ if mode & libc::FALLOC_FL_PUNCH_HOLE != 0 => disk.punch_hole(file.inode, range),
@@ -173,17 +172,13 @@ replace! {
     }
 
     fn [fsync, fdatasync](descriptor: c_int) -> c_int {
-        on_file(descriptor, true, |disk, file| {
-            disk.sync(file.inode);
-            Ok(0)
-        })
+        wait_for_disk(os::with(|kernel| kernel.file(descriptor))?.disk, true)?;
+        os::with(|kernel| kernel.sync(descriptor)).map(|()| 0)
     }
 
     fn [syncfs](descriptor: c_int) -> c_int {
-        on_file(descriptor, true, |disk, _| {
-            disk.sync_all();
-            Ok(0)
-        })
+        wait_for_disk(os::with(|kernel| kernel.file(descriptor))?.disk, true)?;
+        os::with(|kernel| kernel.sync_disk(descriptor)).map(|()| 0)
     }
 
     fn [posix_fadvise64](descriptor: c_int, position: i64, length: i64, advice: c_int) -> c_int {

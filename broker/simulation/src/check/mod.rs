@@ -2,6 +2,7 @@
 
 pub(crate) mod offsets;
 pub(crate) mod records;
+pub(crate) mod retries;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -48,6 +49,12 @@ pub(crate) enum Kind {
     Unanswered,
     /// A valid request gets an error that ends a client.
     Refused,
+    /// A client gets a retriable error while no fault is in force and the cluster has settled.
+    NeedlessRetry,
+    /// A second process on a running node's directories changes them, or is not refused.
+    SecondWriter,
+    /// A directory on a working disk goes offline, or bad sectors in one partition stop another.
+    FaultSpreads,
     /// A broker without a fault is fenced.
     Fenced,
     /// A log became a stray without a reason.
@@ -74,6 +81,8 @@ pub(crate) struct Outcome {
     /// How often each event took effect, and each rare branch was reached.
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) simulated_ms: u64,
+    /// For how much of the time until the clients' end [`Kind::NeedlessRetry`] has applied.
+    pub(crate) settled_percent: u64,
     pub(crate) trace: u64,
 }
 
@@ -91,6 +100,10 @@ pub(crate) fn report(kind: Kind, detail: String) {
 
 pub(crate) fn count(name: &str) {
     OUTCOME.with_borrow_mut(|outcome| *outcome.counts.entry(name.to_owned()).or_default() += 1);
+}
+
+pub(crate) fn note_settled_percent(percent: u64) {
+    OUTCOME.with_borrow_mut(|outcome| outcome.settled_percent = percent);
 }
 
 pub(crate) fn take_outcome() -> Outcome {

@@ -45,7 +45,10 @@ pub(super) async fn run(session: &mut Session, options: Options) {
         let position = &mut positions[index];
         let is_ending = session.world.is_ending.get();
         match fetch(session, (topic, index), position, options).await {
-            None => session.back_off().await,
+            None => {
+                positions.iter_mut().for_each(|position| position.follower = None);
+                session.back_off().await;
+            }
             Some(Fetched { is_at_end: false, .. }) if is_ending || session.random.percent(90) => {}
             Some(Fetched { is_at_end: false, .. }) => session.pause().await,
             Some(Fetched { is_at_end: true, .. }) => {
@@ -101,9 +104,10 @@ pub(crate) async fn fetch(
     let (from, assignment) = (position.offset?, session.assignment(partition).await?);
     let follower = position.follower.take();
     let node = follower.or(assignment.leader)?;
+    let is_ahead = session.world.sabotages(Kind::NeedlessRetry) && session.random.percent(30);
     let asked = FetchPartition::default()
         .with_partition(partition.1 as i32)
-        .with_current_leader_epoch(assignment.leader_epoch)
+        .with_current_leader_epoch(assignment.leader_epoch + i32::from(is_ahead))
         .with_fetch_offset(from)
         .with_partition_max_bytes(options.fetch_bytes_max);
     let topic =

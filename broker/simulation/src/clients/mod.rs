@@ -3,6 +3,7 @@
 pub(crate) mod committer;
 pub(crate) mod consumer;
 mod groups;
+mod pipeline;
 mod producer;
 pub(crate) mod session;
 mod transactions;
@@ -59,6 +60,9 @@ async fn run(world: &'static World, id: ClientId, shift_ms: i64) {
         match client.role {
             Role::Producer { guarantee: Guarantee::Transactional { version, timeout_ms }, .. } => {
                 transactions::run(&mut session, version, timeout_ms).await;
+            }
+            Role::Producer { guarantee: Guarantee::Idempotent, .. } if client.in_flight_max > 1 => {
+                pipeline::run(&mut session).await;
             }
             Role::Producer { guarantee, .. } => producer::run(&mut session, guarantee).await,
             Role::Consumer { reads_committed, rack, fetch_bytes_max } => {

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, ProduceRequest, TransactionalId};
+use kafka_protocol::messages::{
+    ApiKey, InitProducerIdRequest, ProduceRequest, ProduceResponse, TransactionalId,
+};
 use wire::batch::{BatchBuilder, Compression};
 use wire::ids::{Offset, ProducerEpoch, ProducerId};
 
@@ -12,9 +14,10 @@ use crate::check::records::{self, Partition, RecordId, TransactionId};
 use crate::check::{self, Kind};
 use crate::os::clock;
 use crate::plan::{Guarantee, NodeId, Role};
+use crate::world::view::Assignment;
 
 /// Kafka's `delivery.timeout.ms`.
-const DELIVERY_MS: u64 = 120_000;
+pub(super) const DELIVERY_MS: u64 = 120_000;
 
 /// An idempotent producer's identity.
 pub(super) struct Identity {
@@ -89,18 +92,8 @@ pub(super) async fn send(
         let asked_ms = clock::now_ms();
         match produce(session, partition, batch.clone(), delivery).await {
             Some(Ok(offset)) => {
-                // A retry of a batch that is no longer in the log is acknowledged without an offset.
-                if !delivery.is_leader_enough && offset >= 0 {
-                    for (offset, id) in (offset..).zip(&ids) {
-                        session.world.records.borrow_mut().on_seen(
-                            partition,
-                            "Produce",
-                            asked_ms,
-                            offset,
-                            Some(*id),
-                        );
-                    }
-                    check::count("acknowledged batches");
+                if !delivery.is_leader_enough {
+                    note_acknowledged(session, partition, &ids, asked_ms, offset);
                 }
                 if session.world.sabotages(Kind::RecordRepeated) {
                     let again = build(session, partition, &ids, identity, delivery);
@@ -115,7 +108,28 @@ pub(super) async fn send(
     }
 }
 
-fn new_records(session: &mut Session, partition: Partition, delivery: Delivery<'_>) -> Vec<RecordId> {
+/// Tells the checks that a request of `asked_ms` has put these records at `offset`, with `acks=all`.
+pub(super) fn note_acknowledged(
+    session: &Session,
+    partition: Partition,
+    ids: &[RecordId],
+    asked_ms: u64,
+    offset: i64,
+) {
+    // A retry of a batch that is no longer in the log is acknowledged without an offset.
+    if offset >= 0 {
+        for (offset, id) in (offset..).zip(ids) {
+            session.world.records.borrow_mut().on_seen(partition, "Produce", asked_ms, offset, Some(*id));
+        }
+        check::count("acknowledged batches");
+    }
+}
+
+pub(super) fn new_records(
+    session: &mut Session,
+    partition: Partition,
+    delivery: Delivery<'_>,
+) -> Vec<RecordId> {
     let Role::Producer { records_max, value_bytes_max, keys, .. } = session.client.role else {
         return Vec::new();
     };
@@ -132,7 +146,7 @@ fn new_records(session: &mut Session, partition: Partition, delivery: Delivery<'
     (0..count).map(new).collect()
 }
 
-fn build(
+pub(super) fn build(
     session: &Session,
     partition: Partition,
     ids: &[RecordId],
@@ -161,24 +175,43 @@ async fn produce(
     delivery: Delivery<'_>,
 ) -> Option<Result<i64, ResponseError>> {
     let assignment = session.assignment(partition).await?;
-    let data = PartitionProduceData::default().with_index(partition.1 as i32).with_records(Some(batch));
-    let topic = TopicProduceData::default()
-        .with_name(session.topic_name(partition.0))
-        .with_topic_id(assignment.topic_id)
-        .with_partition_data(vec![data]);
+    produce_all(session, partition, &assignment, vec![batch], delivery).await.pop()
+}
+
+/// Sends each batch to the leader in a request of its own. Returns their offsets or errors, up to the first response
+/// that is lost.
+pub(super) async fn produce_all(
+    session: &mut Session,
+    partition: Partition,
+    assignment: &Assignment,
+    batches: Vec<Bytes>,
+    delivery: Delivery<'_>,
+) -> Vec<Result<i64, ResponseError>> {
+    let Some(leader) = assignment.leader else { return Vec::new() };
     let wait_ms = session.client.timeout_ms;
-    let request = ProduceRequest::default()
-        .with_transactional_id(delivery.transaction.map(|(id, ..)| TransactionalId(text(id))))
-        .with_acks(if delivery.is_leader_enough { 1 } else { -1 })
-        .with_timeout_ms(wait_ms as i32)
-        .with_topic_data(vec![topic]);
+    let request = |batch| {
+        let data = PartitionProduceData::default().with_index(partition.1 as i32).with_records(Some(batch));
+        let topic = TopicProduceData::default()
+            .with_name(session.topic_name(partition.0))
+            .with_topic_id(assignment.topic_id)
+            .with_partition_data(vec![data]);
+        ProduceRequest::default()
+            .with_transactional_id(delivery.transaction.map(|(id, ..)| TransactionalId(text(id))))
+            .with_acks(if delivery.is_leader_enough { 1 } else { -1 })
+            .with_timeout_ms(wait_ms as i32)
+            .with_topic_data(vec![topic])
+    };
+    let requests = batches.into_iter().map(request).collect();
     let versions = match delivery.transaction {
         None => 7..=13,
         Some((.., 1)) => 7..=11,
         Some(_) => 12..=13,
     };
-    let response = session.call(assignment.leader?, request, versions, wait_ms).await?;
-    let response = response.responses.first()?.partition_responses.first()?;
-    session.is_ok(ApiKey::Produce, response.error_code);
-    Some(ResponseError::try_from_code(response.error_code).map_or(Ok(response.base_offset), Err))
+    let responses = session.call_all(leader, requests, versions, wait_ms).await;
+    let result = |response: &ProduceResponse| {
+        let response = response.responses.first()?.partition_responses.first()?;
+        session.is_ok(ApiKey::Produce, response.error_code);
+        Some(ResponseError::try_from_code(response.error_code).map_or(Ok(response.base_offset), Err))
+    };
+    responses.iter().map_while(result).collect()
 }

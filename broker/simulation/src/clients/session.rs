@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesOrdered;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ApiKey, FindCoordinatorRequest, MetadataRequest, TopicName};
@@ -12,6 +14,7 @@ use wire::client::{CallError, Client as Connection};
 
 use super::ClientId;
 use crate::check::records::Partition;
+use crate::check::retries::Answer;
 use crate::check::{Kind, report};
 use crate::network::Stream;
 use crate::os::clock;
@@ -46,6 +49,12 @@ pub(crate) struct Session {
     pub(crate) client: Client,
     /// `None` for the simulator's own sessions.
     pub(crate) id: Option<ClientId>,
+    /// The earliest time at which the coordinator may abort the client's transaction.
+    pub(super) transaction_expires_ms: u64,
+    /// When it last forgot where leaders and coordinators are.
+    forgot_ms: u64,
+    /// When it sent its latest request, and to which node.
+    asked: (u64, NodeId),
     host: usize,
     connections: BTreeMap<NodeId, Connection>,
     view: View,
@@ -64,6 +73,9 @@ impl Session {
             random: Random::new(world.random.borrow_mut().next()),
             client: id.map_or(own, |(index, _)| world.plan.clients[index].clone()),
             id,
+            transaction_expires_ms: u64::MAX,
+            forgot_ms: clock::now_ms(),
+            asked: (0, 0),
             host,
             connections: BTreeMap::new(),
             view: View::default(),
@@ -96,6 +108,7 @@ impl Session {
         self.view = View::default();
         self.coordinators.clear();
         clock::sleep(self.random.between(100, 1500)).await;
+        self.forgot_ms = clock::now_ms();
     }
 
     /// Whether `code` is no error.
@@ -104,6 +117,16 @@ impl Session {
         tracing::debug!("client {:?}: {api:?} gets {error:?}", self.id);
         if let Some(id) = self.id {
             self.world.clients.borrow_mut().last_errors.insert(id, format!("{api:?}: {error:?}"));
+            self.world.retries.borrow_mut().on_error(Answer {
+                client: id,
+                node: self.asked.1,
+                api,
+                error,
+                asked_ms: self.asked.0,
+                answered_ms: clock::now_ms(),
+                metadata_ms: self.forgot_ms,
+                transaction_expires_ms: self.transaction_expires_ms,
+            });
         }
         if FATAL.contains(&error) {
             report(Kind::Refused, format!("client {:?} gets {error:?} for {api:?}", self.id));
@@ -120,23 +143,54 @@ impl Session {
         versions: RangeInclusive<i16>,
         wait_ms: u64,
     ) -> Option<R::Response> {
+        self.call_all(node, vec![request], versions, wait_ms).await.pop()
+    }
+
+    /// Like [`call`](Self::call), but sends all requests before it reads a response. It returns the responses up to
+    /// the first that is lost.
+    pub(super) async fn call_all<R: Request>(
+        &mut self,
+        node: NodeId,
+        requests: Vec<R>,
+        versions: RangeInclusive<i16>,
+        wait_ms: u64,
+    ) -> Vec<R::Response> {
         let version =
             versions.start() + (versions.end() - versions.start()) * self.client.version_percent as i16 / 100;
-        let timeout = Duration::from_millis(self.client.timeout_ms + wait_ms);
-        let connection = match self.connections.remove(&node) {
-            Some(connection) if !connection.is_closed() => connection,
-            _ => tokio::time::timeout(
-                Duration::from_millis(self.client.timeout_ms.min(10_000)),
-                self.connect(node),
-            )
-            .await
-            .ok()??,
-        };
+        let mut responses = Vec::new();
+        let Some(connection) = self.take_connection(node).await else { return responses };
         if let Some((client, _)) = self.id {
             self.world.on_request(client, R::KEY, node);
         }
+        if requests.len() > 1 {
+            self.world.on_pipelined(node);
+        }
+        self.asked = (clock::now_ms(), node);
+        let mut calls = FuturesOrdered::from_iter(
+            requests.into_iter().map(|request| connection.call_at(request, version)),
+        );
+        while !calls.is_empty() {
+            match self.await_answer::<R, _>(node, calls.next(), wait_ms).await.flatten() {
+                Some(Ok(response)) => responses.push(response),
+                None | Some(Err(CallError::Closed)) => return responses,
+                Some(Err(error)) => panic!("API {} in version {version}: {error}", R::KEY),
+            }
+        }
+        drop(calls);
+        self.connections.insert(node, connection);
+        responses
+    }
+
+    /// Waits for an answer up to the client's timeout, and checks that a node without a fault gives it in time.
+    async fn await_answer<R: Request, T>(
+        &self,
+        node: NodeId,
+        answer: impl Future<Output = T>,
+        wait_ms: u64,
+    ) -> Option<T> {
         let sent_ms = clock::now_ms();
-        let response = tokio::time::timeout(timeout, connection.call_at(request, version)).await;
+        let answer =
+            tokio::time::timeout(Duration::from_millis(self.client.timeout_ms + wait_ms), answer).await;
         let took_ms = clock::now_ms() - sent_ms;
         if took_ms > wait_ms + ANSWER_MS_MAX && self.world.health.borrow().is_undisturbed_since(node, sent_ms)
         {
@@ -146,13 +200,14 @@ impl Session {
                 format!("node {node} has not answered {api:?} of client {:?} for {took_ms} ms", self.id),
             );
         }
-        match response.ok()? {
-            Ok(response) => {
-                self.connections.insert(node, connection);
-                Some(response)
-            }
-            Err(CallError::Closed) => None,
-            Err(error) => panic!("API {} in version {version}: {error}", R::KEY),
+        answer.ok()
+    }
+
+    async fn take_connection(&mut self, node: NodeId) -> Option<Connection> {
+        let timeout = Duration::from_millis(self.client.timeout_ms.min(10_000));
+        match self.connections.remove(&node) {
+            Some(connection) if !connection.is_closed() => Some(connection),
+            _ => tokio::time::timeout(timeout, self.connect(node)).await.ok()?,
         }
     }
 

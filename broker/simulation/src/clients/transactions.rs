@@ -22,6 +22,7 @@ struct Producer<'a> {
     session: &'a mut Session,
     name: String,
     version: u8,
+    timeout_ms: i32,
     identity: Identity,
     /// Whether a request had no response. With version 1 it could arrive during the next transaction, as in Kafka,
     /// unless that has a new epoch.
@@ -36,11 +37,19 @@ pub(super) async fn run(session: &mut Session, version: u8, timeout_ms: i32) {
         if let Some(node) = session.coordinator(Coordinator::Transaction, &name).await
             && let Some(identity) = producer::initialize(session, node, Some(&name), timeout_ms).await
         {
-            let mut producer =
-                Producer { session, name: name.clone(), version, identity, has_lost_request: false };
+            let mut producer = Producer {
+                session,
+                name: name.clone(),
+                version,
+                timeout_ms,
+                identity,
+                has_lost_request: false,
+            };
             while producer.transact().await.is_some() && !(producer.has_lost_request && version == 1) {
                 producer.session.note_success();
-                producer.session.pause().await;
+                if !producer.session.random.percent(producer.session.client.back_to_back_percent) {
+                    producer.session.pause().await;
+                }
             }
             // An application may take its time to restart.
             if !session.world.is_ending.get() && session.random.percent(40) {
@@ -56,6 +65,7 @@ impl Producer<'_> {
     async fn transact(&mut self) -> Option<()> {
         let world = self.session.world;
         let transaction = world.records.borrow_mut().begin_transaction();
+        self.session.transaction_expires_ms = clock::now_ms() + self.timeout_ms as u64;
         let mut added = BTreeSet::new();
         let mut is_written = true;
         for _ in 0..self.session.random.between(1, 3) {

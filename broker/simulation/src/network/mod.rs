@@ -84,9 +84,17 @@ pub(crate) fn change_link(from: IpAddr, to: IpAddr, change: impl FnOnce(&mut Lin
 /// Resets the connections of `host`, and returns their number. Without `tells_peers`, a peer
 /// learns of it only from the response to its next packet.
 pub(crate) fn reset(host: IpAddr, tells_peers: bool) -> usize {
+    reset_if(|(local, _)| local.ip() == host, tells_peers)
+}
+
+/// Resets the connections that `host` has with `peer`, so that it never gets what is still on its way to it.
+pub(crate) fn reset_between(host: IpAddr, peer: IpAddr) {
+    reset_if(|(local, other)| (local.ip(), other.ip()) == (host, peer), true);
+}
+
+fn reset_if(is_reset: impl Fn(&Ends) -> bool, tells_peers: bool) -> usize {
     with(|network| {
-        let is_reset = |(local, _): &&Ends| local.ip() == host;
-        let selected: Vec<Ends> = network.connections.iter().filter(is_reset).copied().collect();
+        let selected: Vec<Ends> = network.connections.iter().copied().filter(is_reset).collect();
         for &(local, peer) in &selected {
             network.stack.deliver(reset_packet(peer, local));
             if tells_peers {

@@ -10,6 +10,8 @@ pub(crate) struct OpenFile {
     pub(crate) position: usize,
     pub(crate) flags: i32,
     has_lock: bool,
+    /// The file's `sync_errors` when it was opened or last synced.
+    seen_sync_errors: u64,
 }
 
 /// Blocks the calling thread for as long as an operation on `disk` takes, and fails if the disk does.
@@ -105,9 +107,31 @@ impl Kernel {
             _ => {}
         }
         disk.change(inode, |inode| inode.opens += 1);
+        let seen_sync_errors = disk.inode(inode).sync_errors;
         let file = self.new_object_number();
-        self.open_files.insert(file, OpenFile { disk: disk_id, inode, position: 0, flags, has_lock: false });
+        let opened = OpenFile { disk: disk_id, inode, position: 0, flags, has_lock: false, seen_sync_errors };
+        self.open_files.insert(file, opened);
         self.install(Object::File(file))
+    }
+
+    /// Syncs a file. As on Linux, a failure is reported once to each description that had the file open.
+    pub(crate) fn sync(&mut self, descriptor: i32) -> Result<()> {
+        let file = self.file(descriptor)?;
+        let disk = &mut self.disks[file.disk];
+        disk.fail_syncs(|inode| inode == file.inode);
+        disk.sync(file.inode);
+        let errors = disk.inode(file.inode).sync_errors;
+        self.file_mut(descriptor)?.seen_sync_errors = errors;
+        if errors == file.seen_sync_errors { Ok(()) } else { Err(libc::EIO) }
+    }
+
+    /// Syncs the whole disk that a file is on.
+    pub(crate) fn sync_disk(&mut self, descriptor: i32) -> Result<()> {
+        let file = self.file(descriptor)?;
+        let disk = &mut self.disks[file.disk];
+        let has_failed = disk.fail_syncs(|_| true);
+        disk.sync_all();
+        if has_failed { Err(libc::EIO) } else { Ok(()) }
     }
 
     /// Takes the file's exclusive lock, until the file is closed.

@@ -44,7 +44,20 @@ pub(super) fn draw(plan: &Plan, random: &mut Random) -> Vec<Client> {
             ..Client::default()
         });
     }
+    clients.iter_mut().for_each(|client| draw_pace(client, random));
     clients
+}
+
+fn draw_pace(client: &mut Client, random: &mut Random) {
+    match client.role {
+        Role::Producer { guarantee: Guarantee::Idempotent, .. } if client.copies == 1 => {
+            client.in_flight_max = random.pick(&[1, 2, 5, 5, 5]);
+        }
+        Role::Producer { guarantee: Guarantee::Transactional { .. }, .. } => {
+            client.back_to_back_percent = random.pick(&[20, 50, 50]);
+        }
+        _ => {}
+    }
 }
 
 fn client(role: Role, topic: usize, random: &mut Random) -> Client {
@@ -58,6 +71,7 @@ fn client(role: Role, topic: usize, random: &mut Random) -> Client {
         pause_ms_max: random.pick(&[500, 2000, 2000, 6000]),
         timeout_ms: random.pick(&[1000, 5000, 30_000, 30_000, 60_000]),
         version_percent: random.pick(&[0, 50, 100, 100]),
+        ..Client::default()
     }
 }
 

@@ -96,6 +96,10 @@ pub(crate) struct Client {
     pub(crate) timeout_ms: u64,
     /// From 0 for the oldest versions of its requests to 100 for the newest.
     pub(crate) version_percent: u64,
+    /// How many batches an idempotent producer sends without waiting for a response.
+    pub(crate) in_flight_max: u64,
+    /// How often a transactional producer begins its next transaction without a pause.
+    pub(crate) back_to_back_percent: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -198,7 +202,13 @@ pub(crate) enum Event {
 pub(crate) enum Fault {
     Kill,
     Stop,
+    /// A clean stop, once a producer has sent the node several batches whose responses never arrive.
+    StopUnanswered,
+    /// A clean stop and a sync of the disks, and then a power loss.
+    Reboot,
     PowerLoss(Survival),
+    /// Starts another server on the directories of a running node, with its own ports.
+    SecondProcess,
     Pause,
     Isolate {
         inbound: bool,
@@ -221,6 +231,16 @@ pub(crate) enum Fault {
     FailDisk {
         disk: usize,
         operations: u64,
+    },
+    /// Syncs fail for the files whose names end with `suffix`. Then the node restarts, and its disk works again.
+    FailSyncs {
+        disk: usize,
+        suffix: String,
+    },
+    /// Up to this many sectors of a segment become unreadable under the running node. After the fault's time it restarts.
+    BadSectors {
+        place: Place,
+        sectors: usize,
     },
     /// Another program takes all of every disk but this much, or all inodes. The operator may run `free --up-to RISK`.
     Fill {
@@ -413,6 +433,8 @@ impl Default for Client {
             pause_ms_max: 2000,
             timeout_ms: 30_000,
             version_percent: 100,
+            in_flight_max: 1,
+            back_to_back_percent: 0,
         }
     }
 }

@@ -26,6 +26,14 @@ const KINDS: &[(u64, Draw)] = &[
         let survival = it.random.pick(&[Survival::Nothing, Survival::Prefix, Survival::SomeBlocks]);
         it.fault(Fault::PowerLoss(survival))
     }),
+    (50, |it| {
+        let producers = Vec::from_iter(it.plan.clients.iter().filter(|client| client.in_flight_max > 1));
+        let topic = it.random.pick_any(&producers)?.topic;
+        let place = Place::Partition(topic, it.random.index(it.plan.topics[topic].partitions.len()));
+        let target = it.random.pick(&[Target::Leader(place), Target::InSync(place), Target::All]);
+        Some(Event::Fault(Fault::StopUnanswered, target, it.random.magnitude(1, 15_000)))
+    }),
+    (20, |it| Some(Event::Fault(Fault::SecondProcess, it.target(), 0))),
     (55, |it| it.fault(Fault::Pause)),
     (35, |it| {
         let (inbound, outbound) = it.random.pick(&[(true, true), (true, true), (true, false), (false, true)]);
@@ -52,6 +60,16 @@ const KINDS: &[(u64, Draw)] = &[
     (10, |it| {
         let (disk, operations) = (it.random.index(6), it.random.pick(&[1, u64::MAX]));
         it.fault(Fault::FailDisk { disk, operations })
+    }),
+    (20, |it| {
+        let (disk, suffix) = (it.random.index(6), it.random.pick(&[".log", ".log", ""]).to_owned());
+        let node = Target::Node(it.random.pick(&it.plan.cluster.nodes()));
+        let target = it.random.pick(&[node, node, Target::All]);
+        Some(Event::Fault(Fault::FailSyncs { disk, suffix }, target, it.random.magnitude(1, 30_000)))
+    }),
+    (20, |it| {
+        let fault = Fault::BadSectors { place: it.place, sectors: it.random.pick(&[1, 8, 8, 128]) };
+        Some(Event::Fault(fault, it.replica(), it.random.magnitude(1000, 30_000)))
     }),
     (20, |it| {
         let left_kib = it.random.pick(&[None, Some(0), Some(0), Some(100), Some(3000)]);
@@ -220,7 +238,20 @@ fn draw_incident(plan: &Plan, kinds: &[Draw], random: &mut Random) -> Vec<Step> 
             break;
         }
     }
+    let power_loss = power_loss_after_failed_sync(&steps, random);
+    steps.extend(power_loss);
     steps
+}
+
+/// What a failed sync has left only in the page cache shows when the machine next loses power.
+fn power_loss_after_failed_sync(steps: &[Step], random: &mut Random) -> Option<Step> {
+    let target = steps.iter().find_map(|step| match step.event {
+        Event::Fault(Fault::FailSyncs { .. }, target, _) => Some(target),
+        _ => None,
+    })?;
+    let fault = random.pick(&[Fault::Reboot, Fault::Reboot, Fault::PowerLoss(Survival::Nothing)]);
+    let event = Event::Fault(fault, target, random.magnitude(1000, 20_000));
+    Some(Step { after_ms: random.between(1000, 20_000), trigger: Some(Trigger::Recovery), event })
 }
 
 /// Adds at most one of the events that a cluster rarely sees, with the steps that it needs before and after.

@@ -121,6 +121,9 @@ impl World {
     fn note_restore(&self, node: NodeId, age_ms: u64) {
         self.note_loss(node, true);
         self.health.borrow_mut().may_have_strays = true;
+        // The copy can bring back damage that was repaired since.
+        let may_be_corrupt = self.health.borrow().corrupted.contains(&node);
+        self.health.borrow_mut().needs_scrub |= may_be_corrupt;
         for topic in 0..self.plan.topics.len() {
             self.note_lag(topic, age_ms as i64 + 30_000);
         }
@@ -148,11 +151,16 @@ impl World {
             self.note_abandoned_copies(node);
         }
         if damage == Damage::ChangeByte {
-            let mut health = self.health.borrow_mut();
-            health.corrupted.insert(node);
-            health.needs_scrub = true;
+            self.note_corruption(node);
         }
         Some(())
+    }
+
+    /// Notes that a node has wrong or unreadable bytes, which perhaps only the scrubber finds.
+    pub(super) fn note_corruption(&self, node: NodeId) {
+        let mut health = self.health.borrow_mut();
+        health.corrupted.insert(node);
+        health.needs_scrub = true;
     }
 
     /// The copy of a move becomes a stray if its source is removed, because no other log of that node has its records.

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 
 use super::nodes::{Hold, STORE};
-use super::{ADMIN, CLIENTS, OBSERVER, World, address};
+use super::{ADMIN, CLIENTS, OBSERVER, World, address, within};
 use crate::check::{Kind, report};
 use crate::network;
 use crate::os::disk::{BLOCK_BYTES, Disk, Survival};
@@ -12,12 +12,16 @@ use crate::plan::{Fault, NodeId};
 
 /// After this long with full disks, reads and commits must work.
 const SETTLED_MS: u64 = 30_000;
+/// How long a stop waits for a producer to send several batches.
+const PIPELINE_MS_MAX: u64 = 20_000;
+/// The time that a node gets to append and replicate them.
+const APPEND_MS: u64 = 500;
 
-fn change_disk<T>(disk: DiskId, change: impl FnOnce(&mut Disk) -> T) -> T {
+pub(super) fn change_disk<T>(disk: DiskId, change: impl FnOnce(&mut Disk) -> T) -> T {
     os::with(|kernel| change(&mut kernel.disks[disk]))
 }
 
-fn effect(has_effect: bool) -> Option<()> {
+pub(super) fn effect(has_effect: bool) -> Option<()> {
     if has_effect { Some(()) } else { None }
 }
 
@@ -55,6 +59,11 @@ impl World {
         duration_ms: u64,
     ) -> Option<()> {
         nodes.first()?;
+        if *fault == Fault::SecondProcess {
+            // This is no disturbance, because neither the node nor a client may notice it.
+            let started = join_all(nodes.iter().map(|node| self.start_second_process(*node))).await;
+            return started.into_iter().flatten().next();
+        }
         let mut affected = nodes.to_vec();
         if let Fault::Cut(other) = fault {
             affected.extend(self.resolve(*other));
@@ -65,11 +74,15 @@ impl World {
         if is_of_store || (is_of_links && affected.iter().any(|node| self.is_controller(*node))) {
             affected = self.plan.cluster.nodes();
         }
-        let _disturbance =
-            self.disturb(if matches!(fault, Fault::SkewClock { .. }) { &[] } else { &affected });
+        let nodes_keep_working = matches!(fault, Fault::SkewClock { .. } | Fault::BadSectors { .. });
+        let disturbance = self.disturb(if nodes_keep_working { &[] } else { &affected });
         let store = self.disk(ADMIN, STORE);
         match fault {
             Fault::Fill { left_kib, risk } => self.fill(nodes, *left_kib, risk.as_deref(), duration_ms).await,
+            Fault::BadSectors { place, sectors } => {
+                self.break_sectors(disturbance, nodes[0], *place, *sectors, duration_ms).await
+            }
+            Fault::StopUnanswered => self.stop_unanswered(nodes, duration_ms).await,
             Fault::StallStore => stall(store, false, duration_ms).await,
             Fault::FailStore => fail(store, u64::MAX, duration_ms).await,
             Fault::FillStore => take_space(store, Some(0), duration_ms).await,
@@ -93,6 +106,12 @@ impl World {
                 let _hold = if *fault == Fault::Kill { self.kill(node) } else { self.stop(node).await };
                 lasts.await;
                 process?;
+            }
+            Fault::Reboot => {
+                let _hold = self.stop(node).await;
+                self.disks(node).into_values().for_each(|disk| change_disk(disk, Disk::sync_all));
+                let _off = self.switch_off(node, Survival::Nothing);
+                lasts.await;
             }
             Fault::PowerLoss(survival) => {
                 let _off = self.switch_off(node, survival);
@@ -149,8 +168,24 @@ impl World {
                 // A directory that has gone offline returns with a restart.
                 self.stop(node).await;
             }
+            Fault::FailSyncs { disk: number, ref suffix } => {
+                self.fail_syncs(node, disk(number)?, suffix, duration_ms).await?
+            }
             _ => self.lose_data(fault, node, duration_ms).await?,
         }
+        Some(())
+    }
+
+    /// The clients hear nothing from the nodes until these start again, and then find their connections reset.
+    async fn stop_unanswered(&'static self, nodes: &[NodeId], duration_ms: u64) -> Option<()> {
+        let _cuts = Cuts::new(nodes.iter().map(|node| (*node, CLIENTS)).collect());
+        let pipelines = || nodes.iter().map(|node| self.nodes.borrow()[node].pipelines).sum::<u64>();
+        let before = pipelines();
+        within(PIPELINE_MS_MAX, self.until(|| pipelines() > before)).await?;
+        clock::sleep(APPEND_MS).await;
+        let _holds = join_all(nodes.iter().map(|node| self.stop(*node))).await;
+        clock::sleep(duration_ms).await;
+        nodes.iter().for_each(|node| network::reset_between(address(CLIENTS), address(*node)));
         Some(())
     }
 
@@ -161,7 +196,11 @@ impl World {
         self.boot(node);
         let mut has_lost = false;
         for (mount, disk) in self.disks(node) {
-            let has_changed = os::with(|kernel| kernel.disks[disk].lose_power(survival, &mut kernel.random));
+            // Once the cluster has been whole after a failed sync, its pages must have been written again.
+            let was_unwritten =
+                change_disk(disk, Disk::evict) && self.health.borrow().unwritten.contains(&node);
+            let was_dirty = os::with(|kernel| kernel.disks[disk].lose_power(survival, &mut kernel.random));
+            let has_changed = was_unwritten || was_dirty;
             has_lost |= has_changed && Some(mount) != self.metadata_mount(node);
         }
         if has_lost {
@@ -185,7 +224,7 @@ impl World {
         let attended = async {
             clock::sleep(duration_ms.min(SETTLED_MS)).await;
             if duration_ms >= 2 * SETTLED_MS
-                && let Err(error) = self.probe(SETTLED_MS).await
+                && let Err(error) = self.probe(SETTLED_MS, None).await
                 && self.health.borrow().events_since_whole == 1
             {
                 report(Kind::UnservedWhileFull, error);

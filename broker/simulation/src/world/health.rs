@@ -33,10 +33,13 @@ pub(crate) struct Health {
     pub(super) last_loss_ms: Option<u64>,
     /// Whether a restore may have brought back damage that was repaired or dropped after the snapshot.
     pub(super) may_have_restored_damage: bool,
-    /// The nodes with a changed byte, which only the scrubber may find.
+    /// The nodes with a changed byte or a bad sector, which only the scrubber may find.
     pub(super) corrupted: BTreeSet<NodeId>,
     /// The nodes on which a power loss may have torn a batch.
     pub(super) torn: BTreeSet<NodeId>,
+    /// The nodes whose syncs may have failed since the cluster was whole. Until they have recovered their logs, the
+    /// page cache may have the only copy of some records.
+    pub(super) unwritten: BTreeSet<NodeId>,
     pub(super) needs_scrub: bool,
     /// Whether a transaction's marker or its coordinator's state may have been lost.
     pub(super) may_hang: bool,
@@ -64,6 +67,14 @@ pub(super) struct Disturbance {
     nodes: Vec<NodeId>,
 }
 
+impl Disturbance {
+    /// From now on, the event keeps `node` from working normally too.
+    pub(super) fn extend_to(&mut self, node: NodeId) {
+        self.world.health.borrow_mut().faults.entry(node).or_default().0 += 1;
+        self.nodes.push(node);
+    }
+}
+
 impl Drop for Disturbance {
     fn drop(&mut self) {
         let mut health = self.world.health.borrow_mut();
@@ -87,10 +98,12 @@ impl World {
             health.events += 1;
             health.events_since_whole += 1;
             health.is_whole = false;
-            nodes.iter().for_each(|node| health.faults.entry(*node).or_default().0 += 1);
         }
+        self.retries.borrow_mut().unsettle();
         self.allow_losses();
-        Disturbance { world: self, nodes: nodes.to_vec() }
+        let mut disturbance = Disturbance { world: self, nodes: Vec::new() };
+        nodes.iter().for_each(|node| disturbance.extend_to(*node));
+        disturbance
     }
 
     /// Notes that a broker has lost records. Unless they are destroyed, a partition's only replica must wait for them.
@@ -190,6 +203,7 @@ impl World {
         }
         (health.is_whole, health.events_since_whole, health.needs_scrub) = (true, 0, false);
         health.losers.clear();
+        health.unwritten.clear();
         health.may_have_restored_damage = false;
         health.destroyed.clear();
         let mut records = self.records.borrow_mut();

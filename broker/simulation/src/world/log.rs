@@ -1,4 +1,4 @@
-//! Reads the nodes' logs, for triggers, rare branches and fenced brokers.
+//! Reads the nodes' logs, for triggers, rare branches, offline directories and fenced brokers.
 
 use super::World;
 use crate::check::{self, Kind, report};
@@ -52,15 +52,25 @@ impl World {
     }
 
     pub(crate) fn read_log(&self) {
-        for Line { time_ms, source, text, .. } in trace::take_lines() {
+        for Line { time_ms, source, process, text, .. } in trace::take_lines() {
             let Some(node) = source else { continue };
+            if text.starts_with(PANIC) {
+                report(Kind::Panic, format!("machine {node} {text}"));
+            }
+            if self.is_second_process(node, process) {
+                continue;
+            }
             BRANCHES
                 .iter()
                 .filter(|branch| text.starts_with(**branch))
                 .for_each(|branch| check::count(branch));
             self.fire(node, |trigger| matches!(trigger, Trigger::Log(awaited) if text.contains(awaited)));
-            if text.starts_with(PANIC) {
-                report(Kind::Panic, format!("machine {node} {text}"));
+            if text.starts_with("started ") && process == self.process(node) {
+                self.node(node, |node| node.has_started = true);
+            } else if text.starts_with("log directory is offline") {
+                if self.health.borrow().is_undisturbed_since(node, time_ms) {
+                    report(Kind::FaultSpreads, format!("node {node} says at {time_ms} ms: {text:.400}"));
+                }
             } else if text.starts_with("this controller is the active one") {
                 self.health.borrow_mut().active_controller = node;
             } else if text.starts_with("memory budget") {

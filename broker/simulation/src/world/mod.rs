@@ -2,6 +2,7 @@
 
 mod damage;
 mod disasters;
+mod disk_errors;
 pub(crate) mod ending;
 mod faults;
 mod health;
@@ -9,6 +10,8 @@ pub(crate) mod log;
 mod nodes;
 mod operator;
 mod placements;
+mod second_process;
+mod settling;
 pub(crate) mod steps;
 pub(crate) mod view;
 mod watcher;
@@ -22,6 +25,7 @@ use tokio::task::JoinHandle;
 
 use crate::check::offsets::Offsets;
 use crate::check::records::{Partition, Records};
+use crate::check::retries::Retries;
 use crate::check::{Kind, Validity};
 use crate::clients::ClientId;
 use crate::clients::session::Coordinator;
@@ -49,6 +53,7 @@ pub(crate) struct World {
     pub(crate) random: RefCell<Random>,
     pub(crate) records: RefCell<Records>,
     pub(crate) offsets: RefCell<Offsets>,
+    pub(crate) retries: RefCell<Retries>,
     pub(crate) share_validity: Cell<Validity>,
     pub(crate) clients: RefCell<Clients>,
     pub(crate) health: RefCell<health::Health>,
@@ -84,6 +89,7 @@ impl World {
             random: random.into(),
             records: Records::new(&plan.topics).into(),
             offsets: RefCell::default(),
+            retries: RefCell::default(),
             share_validity: Cell::default(),
             clients: RefCell::default(),
             health: RefCell::default(),
@@ -104,6 +110,11 @@ impl World {
 
     pub(crate) fn on_request(&self, client: usize, api: i16, node: NodeId) {
         self.fire(node, |trigger| *trigger == Trigger::Request { client, api });
+    }
+
+    /// Notes that a producer has sent a node several batches without waiting for a response.
+    pub(crate) fn on_pipelined(&self, node: NodeId) {
+        self.node(node, |node| node.pipelines += 1);
     }
 
     /// Lets the offsets' check know which ones may have expired by now.

@@ -25,6 +25,12 @@ const STOP_MS_MAX: u64 = 30_000;
 #[derive(Default)]
 pub(super) struct Node {
     pub(super) process: Option<ProcessId>,
+    /// Whether `process` has finished its start.
+    pub(super) has_started: bool,
+    /// The other servers that were ever started on its directories.
+    pub(super) second_processes: Vec<ProcessId>,
+    /// How often a producer has sent it several batches at once.
+    pub(super) pipelines: u64,
     /// How many events keep it from running.
     holds: usize,
     /// The mounts in `log.dirs`.
@@ -141,12 +147,18 @@ impl World {
     }
 
     pub(super) fn write_properties(&self, id: NodeId) {
+        let text = self.properties(id, BROKER_PORT, CONTROLLER_PORT);
+        os::with(|kernel| kernel.put_file(id, programs::PROPERTIES, &text));
+    }
+
+    /// The text of the properties of a node that listens on these ports.
+    pub(super) fn properties(&self, id: NodeId, broker_port: u16, controller_port: u16) -> String {
         let cluster = &self.plan.cluster;
         let mut settings = cluster.settings.clone();
         let mut set = |key: &str, value: String| drop(settings.insert(key.to_owned(), value));
         let roles = [
-            (cluster.brokers.contains(&id), "broker", "PLAINTEXT", BROKER_PORT),
-            (self.is_controller(id), "controller", "CONTROLLER", CONTROLLER_PORT),
+            (cluster.brokers.contains(&id), "broker", "PLAINTEXT", broker_port),
+            (self.is_controller(id), "controller", "CONTROLLER", controller_port),
         ];
         let roles = roles.iter().filter(|(has_role, ..)| *has_role);
         set("node.id", id.to_string());
@@ -179,7 +191,7 @@ impl World {
         }
         let mut text = String::new();
         settings.iter().for_each(|(key, value)| _ = writeln!(text, "{key}={value}"));
-        os::with(|kernel| kernel.put_file(id, programs::PROPERTIES, &text));
+        text
     }
 
     pub(super) async fn format(&self, id: NodeId, quorum: Quorum, options: &str) -> bool {
@@ -214,13 +226,16 @@ impl World {
                 self.nodes.borrow().get(&id).is_some_and(|node| node.holds == 0 && !node.is_retired)
             })
             .await;
-            let process = programs::server(id);
-            self.node(id, |node| node.process = Some(process));
+            let process = programs::server(id, programs::PROPERTIES);
+            self.node(id, |node| (node.process, node.has_started) = (Some(process), false));
             let percent = self.plan.cluster.interrupted_start_percent;
             if percent > 0 && self.plan.cluster.brokers.contains(&id) && self.draw(|it| it.percent(percent)) {
                 spawn_local(self.interrupt_start(id, process));
             }
             let exit_code = process::ended(process).await;
+            self.kill_second_processes(id);
+            // Its last lines are judged before its exit counts as a fault.
+            self.read_log();
             if self.node(id, |node| node.process.take().is_some() && node.holds == 0) {
                 tracing::info!("node {id} has exited with {exit_code}");
                 if self.health.borrow().is_undisturbed_since(id, clock::now_ms().saturating_sub(5000)) {
@@ -249,6 +264,7 @@ impl World {
         if let Some(process) = process {
             os::with(|kernel| kernel.end_process(process, KILLED));
         }
+        self.kill_second_processes(id);
         Hold(self, id)
     }
 

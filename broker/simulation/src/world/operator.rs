@@ -216,6 +216,7 @@ impl World {
             return None;
         }
         clock::jump(hours * 3_600_000);
+        self.retries.borrow_mut().unsettle();
         self.records.borrow_mut().retries_unsafe_ms = clock::now_ms();
         // The manual rules out restoring a snapshot that is older than the internal topics' `delete.retention.ms`.
         self.nodes.borrow_mut().values_mut().for_each(|node| node.snapshot = None);

@@ -7,14 +7,14 @@ use uuid::Uuid;
 
 use crate::plan::NodeId;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct View {
     /// Those that are not fenced.
     pub(crate) brokers: Vec<NodeId>,
     pub(crate) topics: BTreeMap<String, Vec<Assignment>>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Assignment {
     pub(crate) topic_id: Uuid,
     pub(crate) leader: Option<NodeId>,
@@ -59,6 +59,8 @@ impl From<MetadataResponse> for View {
                 assignments.collect(),
             );
         }
-        Self { brokers: response.brokers.iter().map(|broker| broker.node_id.0 as NodeId).collect(), topics }
+        let mut brokers = Vec::from_iter(response.brokers.iter().map(|broker| broker.node_id.0 as NodeId));
+        brokers.sort_unstable();
+        Self { brokers, topics }
     }
 }

@@ -1,6 +1,7 @@
 //! Follows the cluster's metadata, decides when the cluster is whole, and attends to what needs an operator.
 
 use super::nodes::DATA;
+use super::settling::Steadiness;
 use super::view::View;
 use super::{ADMIN, BROKER_PORT, OBSERVER, World, address};
 use crate::clients::session::Session;
@@ -19,8 +20,10 @@ impl World {
         session.client.timeout_ms = 1000;
         let mut in_sync_ms = vec![clock::now_ms(); self.plan.topics.len()];
         let mut attended_ms = 0;
+        let mut steadiness = Steadiness::default();
         loop {
             let view = session.metadata(self.brokers()[0], true).await;
+            self.follow_settling(&mut steadiness, view.as_ref());
             for (index, topic) in self.plan.topics.iter().enumerate() {
                 let partitions = view.as_ref().and_then(|view| view.topics.get(&topic.name));
                 if partitions.is_some_and(|partitions| partitions.iter().all(|it| it.is_whole())) {

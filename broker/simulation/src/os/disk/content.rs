@@ -1,6 +1,7 @@
-//! The blocks of one file, and what is left of them after a power loss.
+//! The blocks of one file, and what is left of them after a power loss, a failed sync or a bad sector.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,10 @@ pub(crate) struct Content {
     /// This many blocks from the start are allocated, whatever `blocks` has there.
     preallocated: usize,
     synced: Option<Synced>,
+    /// What the disk has in place of the blocks that a failed sync has marked clean. `blocks` has their cached pages.
+    unwritten: BTreeMap<usize, Block>,
+    /// The bytes of bad sectors.
+    unreadable: Vec<Range<usize>>,
 }
 
 /// The content at the last sync, if it has changed since.
@@ -57,7 +62,17 @@ impl Content {
         self.allocated_blocks
     }
 
-    pub(crate) fn read(&self, position: usize, bytes: &mut [u8]) -> usize {
+    /// As on Linux, a read that reaches a bad sector is short, and one that starts in it fails.
+    pub(crate) fn read(&self, position: usize, bytes: &mut [u8]) -> crate::os::Result<usize> {
+        let ahead = self.unreadable.iter().filter(|bad| bad.end > position);
+        let readable = ahead.map(|bad| bad.start.saturating_sub(position)).fold(bytes.len(), usize::min);
+        if readable == 0 && !bytes.is_empty() {
+            return Err(libc::EIO);
+        }
+        Ok(self.copy_to(position, &mut bytes[..readable]))
+    }
+
+    fn copy_to(&self, position: usize, bytes: &mut [u8]) -> usize {
         let count = bytes.len().min(self.length.saturating_sub(position));
         let mut done = 0;
         while done < count {
@@ -72,9 +87,10 @@ impl Content {
         count
     }
 
+    /// All bytes, with zeros for those of bad sectors.
     pub(crate) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.length];
-        self.read(0, &mut bytes);
+        self.copy_to(0, &mut bytes);
         bytes
     }
 
@@ -110,6 +126,7 @@ impl Content {
             done += part.len();
             self.length = self.length.max(position + done);
         }
+        self.make_readable(&(position..position + done));
         done
     }
 
@@ -123,7 +140,7 @@ impl Content {
         self.length = length;
     }
 
-    pub(super) fn punch_hole(&mut self, range: std::ops::Range<usize>, now_ms: u64) {
+    pub(super) fn punch_hole(&mut self, range: Range<usize>, now_ms: u64) {
         self.begin_change(now_ms);
         self.clear(range);
     }
@@ -150,12 +167,56 @@ impl Content {
         self.synced = None;
     }
 
+    /// Marks the dirty blocks clean without writing them, as Linux does when a sync fails. The new length is kept.
+    /// Returns whether there were any.
+    pub(super) fn fail_sync(&mut self, now_ms: u64) -> bool {
+        let mut dirty = self.take_changes(now_ms).map(|synced| synced.blocks).unwrap_or_default();
+        dirty.retain(|index, _| !matches!(self.blocks.get(*index), None | Some(Block::Hole)));
+        let has_failed = !dirty.is_empty();
+        for (index, block) in dirty {
+            self.unwritten.insert(index, if matches!(block, Block::Hole) { Block::Zeros } else { block });
+        }
+        has_failed
+    }
+
+    /// Drops the pages that a failed sync has left only in the page cache, and returns whether there were any.
+    pub(super) fn evict(&mut self) -> bool {
+        let unwritten = std::mem::take(&mut self.unwritten);
+        let has_lost = !unwritten.is_empty();
+        for (index, block) in unwritten {
+            self.set(index, block);
+        }
+        has_lost
+    }
+
+    /// Becomes what a program would get that copies the file, and syncs the copy.
+    pub(super) fn become_copy(&mut self) {
+        self.unwritten.clear();
+        self.sync();
+    }
+
+    /// Destroys the bytes in `range`. Reading them fails until they are written again or freed.
+    pub(super) fn make_unreadable(&mut self, range: Range<usize>, now_ms: u64) {
+        self.write(range.start, &vec![0; range.len()], 0, true, now_ms);
+        self.sync();
+        self.unreadable.push(range);
+    }
+
+    fn make_readable(&mut self, range: &Range<usize>) {
+        for bad in std::mem::take(&mut self.unreadable) {
+            let parts = [bad.start..bad.end.min(range.start), bad.start.max(range.end)..bad.end];
+            self.unreadable.extend(parts.into_iter().filter(|part| !part.is_empty()));
+        }
+    }
+
+    /// Takes the changes that have been neither synced nor written back.
+    fn take_changes(&mut self, now_ms: u64) -> Option<Synced> {
+        self.synced.take().filter(|synced| now_ms < synced.changed_ms + WRITEBACK_MS)
+    }
+
     /// Undoes unsynced changes, and returns whether there were any.
     pub(super) fn lose_power(&mut self, survival: Survival, random: &mut Random, now_ms: u64) -> bool {
-        let Some(synced) = self.synced.take().filter(|synced| now_ms < synced.changed_ms + WRITEBACK_MS)
-        else {
-            return false;
-        };
+        let Some(synced) = self.take_changes(now_ms) else { return false };
         let kept = if survival == Survival::Prefix { random.index(synced.blocks.len() + 1) } else { 0 };
         let mut length = if survival == Survival::SomeBlocks { self.length } else { synced.length };
         for (number, (index, block)) in synced.blocks.into_iter().enumerate() {
@@ -177,7 +238,8 @@ impl Content {
     }
 
     /// Frees the blocks within `range`, and zeroes the rest of it.
-    fn clear(&mut self, range: std::ops::Range<usize>) {
+    fn clear(&mut self, range: Range<usize>) {
+        self.make_readable(&range);
         for index in range.start / BLOCK_BYTES..range.end.div_ceil(BLOCK_BYTES).min(self.blocks.len()) {
             let start = index * BLOCK_BYTES;
             let within = range.start.saturating_sub(start)..(range.end - start).min(BLOCK_BYTES);
@@ -198,8 +260,10 @@ impl Content {
     /// Like [`set`](Self::set), but a power loss may undo it.
     fn replace(&mut self, index: usize, block: Block) -> Block {
         let old = self.set(index, block);
+        // A write to any part of a page makes all of it dirty again.
+        let on_disk = self.unwritten.remove(&index);
         if let Some(synced) = &mut self.synced {
-            synced.blocks.entry(index).or_insert_with(|| old.clone());
+            synced.blocks.entry(index).or_insert_with(|| on_disk.unwrap_or_else(|| old.clone()));
         }
         old
     }

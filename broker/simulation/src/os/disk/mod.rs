@@ -3,9 +3,11 @@
 mod content;
 mod names;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
-use super::{Result, clock};
+use super::process::ProcessId;
+use super::{Result, clock, threads};
 use crate::random::Random;
 pub(crate) use content::{BLOCK_BYTES, Content, Survival};
 pub(crate) use names::Name;
@@ -24,6 +26,10 @@ pub(crate) struct Disk {
     pub(crate) behavior: Behavior,
     /// How many operations have stalled or failed, for lack of space or otherwise.
     pub(crate) failures: u64,
+    /// A sync fails if its file has dirty blocks, and a name that ends like this.
+    pub(crate) failing_syncs: Option<String>,
+    /// The processes that have changed a file or a name.
+    pub(crate) writers: BTreeSet<ProcessId>,
     inodes: Vec<Inode>,
     used_blocks: u64,
     used_inodes: u64,
@@ -53,6 +59,8 @@ pub(crate) struct Inode {
     pub(crate) modified_ms: i64,
     pub(super) opens: u64,
     pub(super) is_locked: bool,
+    /// How many of its syncs have failed.
+    pub(super) sync_errors: u64,
     /// Set for a ballast, whose 40 MiB nobody reads.
     is_write_only: bool,
 }
@@ -78,6 +86,8 @@ impl Disk {
             foreign_inodes: 0,
             behavior: Behavior::default(),
             failures: 0,
+            failing_syncs: None,
+            writers: BTreeSet::new(),
             inodes: vec![Inode::default(), root],
             used_blocks: 1,
             used_inodes: 1,
@@ -108,6 +118,10 @@ impl Disk {
         result
     }
 
+    fn note_writer(&mut self) {
+        self.writers.extend(threads::current().map(|caller| caller.process));
+    }
+
     pub(crate) fn write(
         &mut self,
         inode: InodeId,
@@ -115,6 +129,7 @@ impl Disk {
         bytes: &[u8],
         wall_ms: i64,
     ) -> Result<usize> {
+        self.note_writer();
         let free_blocks = self.free_blocks();
         let written = self.change(inode, |inode| {
             inode.modified_ms = wall_ms;
@@ -124,6 +139,7 @@ impl Disk {
     }
 
     pub(crate) fn truncate(&mut self, inode: InodeId, length: usize, wall_ms: i64) {
+        self.note_writer();
         self.change(inode, |inode| {
             inode.modified_ms = wall_ms;
             inode.content.truncate(length, clock::now_ms());
@@ -131,6 +147,7 @@ impl Disk {
     }
 
     pub(crate) fn preallocate(&mut self, inode: InodeId, length: usize) -> Result<()> {
+        self.note_writer();
         let free_blocks = self.free_blocks();
         if self.change(inode, |inode| inode.content.preallocate(length, free_blocks)) {
             Ok(())
@@ -139,8 +156,38 @@ impl Disk {
         }
     }
 
-    pub(crate) fn punch_hole(&mut self, inode: InodeId, range: std::ops::Range<usize>) {
+    pub(crate) fn punch_hole(&mut self, inode: InodeId, range: Range<usize>) {
+        self.note_writer();
         self.change(inode, |inode| inode.content.punch_hole(range, clock::now_ms()));
+    }
+
+    pub(crate) fn make_unreadable(&mut self, inode: InodeId, range: Range<usize>) {
+        self.change(inode, |inode| inode.content.make_unreadable(range, clock::now_ms()));
+    }
+
+    /// Fails the write-back of the selected files as far as `failing_syncs` says, and returns whether any has failed.
+    pub(super) fn fail_syncs(&mut self, is_selected: impl Fn(InodeId) -> bool) -> bool {
+        let Some(suffix) = &self.failing_syncs else { return false };
+        let names = self.inodes.iter().flat_map(|inode| inode.entries.iter().flatten());
+        let failing = names.filter(|(name, inode)| is_selected(**inode) && name.ends_with(suffix));
+        let before = self.failures;
+        for inode in Vec::from_iter(failing.map(|(_, inode)| *inode)) {
+            let inode = &mut self.inodes[inode];
+            if inode.content.fail_sync(clock::now_ms()) {
+                inode.sync_errors += 1;
+                self.failures += 1;
+            }
+        }
+        self.failures > before
+    }
+
+    /// Drops the clean pages of the page cache, and returns whether a failed sync had left any of them unwritten.
+    pub(crate) fn evict(&mut self) -> bool {
+        let mut has_lost = false;
+        for inode in 0..self.inodes.len() {
+            has_lost |= self.change(inode, |inode| inode.content.evict() && inode.links > 0);
+        }
+        has_lost
     }
 
     /// Makes a file's content durable, or a directory's entries. As POSIX allows, syncing a file does not sync its name.
@@ -166,16 +213,19 @@ impl Disk {
         has_lost
     }
 
-    /// A copy that has everything that was written, and no open files or faults.
+    /// A copy that has everything that was written, and no open files. Of the faults, only bad sectors remain.
     pub(crate) fn snapshot(&self) -> Self {
         let mut copy = self.clone();
-        copy.sync_all();
+        copy.journal.clear();
         for inode in 0..copy.inodes.len() {
-            copy.change(inode, |inode| (inode.opens, inode.is_locked) = (0, false));
+            copy.change(inode, |inode| {
+                inode.content.become_copy();
+                (inode.opens, inode.is_locked) = (0, false);
+            });
         }
         let Behavior { delayed_percent, delay_ms_max, .. } = self.behavior;
         let behavior = Behavior { delayed_percent, delay_ms_max, ..Behavior::default() };
-        Self { foreign_blocks: 0, foreign_inodes: 0, behavior, ..copy }
+        Self { foreign_blocks: 0, foreign_inodes: 0, behavior, failing_syncs: None, ..copy }
     }
 
     fn no_space(&mut self) -> super::Errno {

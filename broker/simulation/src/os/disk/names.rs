@@ -133,6 +133,7 @@ impl Disk {
     }
 
     fn commit(&mut self, names: &[(Name<'_>, Option<InodeId>)]) {
+        self.note_writer();
         self.write_back_names();
         let before =
             names.iter().map(|&(name, inode)| (name.0, name.1.to_owned(), self.set(name, inode))).collect();

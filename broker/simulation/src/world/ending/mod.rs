@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use futures::future::join_all;
 
+use super::faults::change_disk;
 use super::{OBSERVER, World, within};
 use crate::check::offsets::Key;
 use crate::check::records::{Partition, Read};
@@ -17,8 +18,9 @@ use crate::check::{Kind, report};
 use crate::clients::consumer::{self, EARLIEST, LATEST, Options, Position};
 use crate::clients::session::Session;
 use crate::clients::{self, committer};
+use crate::os::disk::Disk;
 use crate::os::{self, clock};
-use crate::plan::{Guarantee, Role};
+use crate::plan::{Guarantee, Place, Role};
 
 /// The time that one read or commit may take with retries, once the cluster is whole.
 const STEP_MS_MAX: u64 = 90_000;
@@ -56,6 +58,7 @@ impl World {
     async fn check_end(&'static self) -> Result<(), String> {
         let session = &mut Session::new(self, OBSERVER, None);
         self.recover().await?;
+        self.run_settled().await;
         clients::stop(self);
         self.wait_for_transactions(session).await?;
         self.check_idle().await;
@@ -65,7 +68,7 @@ impl World {
         self.sabotage_offsets(session).await;
 
         tracing::info!("restarting every node");
-        self.restart_all(|| ()).await;
+        self.restart_all(|| self.evict_pages()).await;
         self.recover().await.map_err(|error| format!("after a clean restart, {error}"))?;
         let ranges = self.read_all_records(session).await?;
         self.compare_offsets(session, before).await?;
@@ -79,6 +82,13 @@ impl World {
         let _brokers = join_all(cluster.brokers.iter().map(|node| self.stop(*node))).await;
         let _others = join_all(cluster.nodes().into_iter().map(|node| self.stop(node))).await;
         while_stopped();
+    }
+
+    /// Empties the page caches, which must not have the only copy of anything that a node counts on.
+    fn evict_pages(&self) {
+        for disk in self.plan.cluster.nodes().into_iter().flat_map(|node| self.disks(node).into_values()) {
+            change_disk(disk, Disk::evict);
+        }
     }
 
     /// Waits until the coordinators have ended the transactions that the clients have left open.
@@ -244,13 +254,15 @@ impl World {
         Ok(())
     }
 
-    /// Reads the start of some partitions and commits an offset, with retries for up to `duration_ms`.
-    pub(super) async fn probe(&'static self, duration_ms: u64) -> Result<(), String> {
+    /// Reads the start of some partitions and commits an offset, with retries for up to `duration_ms`. It
+    /// leaves out a place that is `damaged`.
+    pub(super) async fn probe(&'static self, duration_ms: u64, damaged: Option<Place>) -> Result<(), String> {
         let session = &mut Session::new(self, OBSERVER, None);
         let deadline_ms = clock::now_ms() + duration_ms;
         self.sabotage_probe(duration_ms);
         let left_ms = || deadline_ms.saturating_sub(clock::now_ms());
-        for partition in self.partitions().into_iter().take(10) {
+        let is_intact = |(topic, index): &Partition| damaged != Some(Place::Partition(*topic, *index));
+        for partition in self.partitions().into_iter().filter(is_intact).take(10) {
             let options = Options { reads_committed: true, rack: None, fetch_bytes_max: 1 };
             let fetched = retried(session, async |it| {
                 consumer::fetch(it, partition, &mut Position::default(), options).await
@@ -258,7 +270,8 @@ impl World {
             within(left_ms(), fetched).await.ok_or_else(|| format!("{partition:?} cannot be read"))?;
         }
         // Full disks may have no room for a new topic.
-        if !self.view.borrow().topics.contains_key(super::health::OFFSETS) {
+        let has_offsets = self.view.borrow().topics.contains_key(super::health::OFFSETS);
+        if !has_offsets || matches!(damaged, Some(Place::CoordinatorOf(_))) {
             return Ok(());
         }
         let key = (format!("probe{}", session.random.next()), 0, 0);

@@ -32,6 +32,22 @@ impl World {
                 });
             }
             Kind::Refused => drop(self.admin("config set cluster message.max.bytes=1").await),
+            Kind::FaultSpreads => {
+                let disk = self.disk(broker, &self.plain_log_mounts(broker)[0]);
+                os::with(|kernel| kernel.disks[disk].behavior.failing = u64::MAX);
+                clock::sleep(5000).await;
+                os::with(|kernel| kernel.disks[disk].behavior.failing = 0);
+            }
+            Kind::SecondWriter => {
+                for disk in self.disks(broker).into_values() {
+                    os::with(|kernel| {
+                        let disk = &mut kernel.disks[disk];
+                        let _ =
+                            disk.find(DATA).and_then(|directory| disk.remove((directory, ".lock"), false));
+                    });
+                }
+                self.start_second_process(broker).await;
+            }
             Kind::Exit => os::with(|kernel| kernel.end_process(server, KILLED)),
             Kind::Panic => drop(process::spawn(broker, || panic!("a sabotage"))),
             Kind::Spin => drop(process::spawn(broker, || {
