@@ -213,6 +213,11 @@ impl Disk {
         has_lost
     }
 
+    /// Ends every lock without telling its holder.
+    pub(crate) fn forget_locks(&mut self) {
+        self.inodes.iter_mut().for_each(|inode| inode.is_locked = false);
+    }
+
     /// A copy that has everything that was written, and no open files. Of the faults, only bad sectors remain.
     pub(crate) fn snapshot(&self) -> Self {
         let mut copy = self.clone();

@@ -40,11 +40,7 @@ impl World {
             }
             Kind::SecondWriter => {
                 for disk in self.disks(broker).into_values() {
-                    os::with(|kernel| {
-                        let disk = &mut kernel.disks[disk];
-                        let _ =
-                            disk.find(DATA).and_then(|directory| disk.remove((directory, ".lock"), false));
-                    });
+                    os::with(|kernel| kernel.disks[disk].forget_locks());
                 }
                 self.start_second_process(broker).await;
             }
