@@ -182,6 +182,10 @@ replace! {
     }
 
     fn [posix_fadvise64](descriptor: c_int, position: i64, length: i64, advice: c_int) -> c_int {
+        if advice == libc::POSIX_FADV_DONTNEED && (position, length) == (0, 0) {
+            let file = os::with(|kernel| kernel.file(descriptor))?;
+            os::with(|kernel| kernel.disks[file.disk].evict_file(file.inode));
+        }
         Ok(0)
     }
 

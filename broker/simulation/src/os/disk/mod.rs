@@ -185,9 +185,13 @@ impl Disk {
     pub(crate) fn evict(&mut self) -> bool {
         let mut has_lost = false;
         for inode in 0..self.inodes.len() {
-            has_lost |= self.change(inode, |inode| inode.content.evict() && inode.links > 0);
+            has_lost |= self.evict_file(inode);
         }
         has_lost
+    }
+
+    pub(crate) fn evict_file(&mut self, inode: InodeId) -> bool {
+        self.change(inode, |inode| inode.content.evict() && inode.links > 0)
     }
 
     /// Makes a file's content durable, or a directory's entries. As POSIX allows, syncing a file does not sync its name.
