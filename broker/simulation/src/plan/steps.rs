@@ -62,8 +62,14 @@ const KINDS: &[(u64, Draw)] = &[
         it.fault(Fault::FailDisk { disk, operations })
     }),
     (20, |it| {
-        let (disk, suffix) = (it.random.index(6), it.random.pick(&[".log", ".log", ""]).to_owned());
-        let node = Target::Node(it.random.pick(&it.plan.cluster.nodes()));
+        // A broker's log directories come before its metadata disk.
+        let cluster = &it.plan.cluster;
+        let (suffix, nodes, disks) = if it.random.percent(70) {
+            (".log".to_owned(), cluster.brokers.clone(), cluster.log_dirs)
+        } else {
+            (String::new(), cluster.nodes(), cluster.log_dirs + 1)
+        };
+        let (disk, node) = (it.random.index(disks), Target::Node(it.random.pick(&nodes)));
         let target = it.random.pick(&[node, node, Target::All]);
         Some(Event::Fault(Fault::FailSyncs { disk, suffix }, target, it.random.magnitude(1, 30_000)))
     }),
@@ -249,7 +255,8 @@ fn power_loss_after_failed_sync(steps: &[Step], random: &mut Random) -> Option<S
         Event::Fault(Fault::FailSyncs { .. }, target, _) => Some(target),
         _ => None,
     })?;
-    let fault = random.pick(&[Fault::Reboot, Fault::Reboot, Fault::PowerLoss(Survival::Nothing)]);
+    // The loss of dirty pages may excuse that of others, so most machines sync first.
+    let fault = if random.percent(80) { Fault::Reboot } else { Fault::PowerLoss(Survival::Nothing) };
     let event = Event::Fault(fault, target, random.magnitude(1000, 20_000));
     Some(Step { after_ms: random.between(1000, 20_000), trigger: Some(Trigger::Recovery), event })
 }
