@@ -89,6 +89,28 @@ async fn the_scrubber_lists_exactly_the_unreadable_batches_and_a_restart_remembe
 }
 
 #[tokio::test]
+async fn a_batch_between_bad_pages_is_not_damaged() {
+    const PAGE_BYTES: u64 = 4096;
+    let disk = disk(64 * MIB);
+    let manager = start(&[disk.path()]).await;
+    let log = create(&manager, "t", LogConfig::default()).await;
+    let value_bytes = PAGE_BYTES as usize - (batch(0, 1000).len() - 1000);
+    for number in 0..30 {
+        append(&log, number, value_bytes).await.unwrap();
+    }
+    assert_eq!(log.size_bytes(), 30 * PAGE_BYTES, "each batch has a page");
+    manager.stop(None).await;
+
+    for page in [10, 11, 13, 17] {
+        fail_reads(&disk, FIRST, page * PAGE_BYTES..page * PAGE_BYTES + 1, Errno::IO);
+    }
+    let (manager, log) = restart(&disk).await;
+    scrub(&manager).await;
+    assert_eq!(damaged(&log), [(10, 12), (13, 14), (17, 18)]);
+    manager.stop(None).await;
+}
+
+#[tokio::test]
 async fn a_repair_lists_another_unreadable_range_that_it_meets_in_its_segment() {
     let disk = filled_disk().await;
     let (manager, log) = restart(&disk).await;

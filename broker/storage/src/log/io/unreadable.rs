@@ -11,7 +11,7 @@ use std::path::Path;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 
-use super::DiskFile;
+use super::{DiskFile, fault};
 use crate::FileError;
 
 /// The smallest unit in which the page cache reads, and so fails.
@@ -100,27 +100,23 @@ impl DiskFile {
             if unreadable.is_none() {
                 return Ok((content, has_zeros));
             }
-            let resumed = self.unreadable_end(bytes.start + content.len() as u64, bytes.end)?;
+            let resumed = self.unreadable_end(bytes.start + content.len() as u64, bytes.end);
             content.resize((resumed - bytes.start) as usize, 0);
             has_zeros = true;
         }
     }
 
-    /// The position of a readable page that follows the unreadable one at `position`, or else `end`. A disk can take
-    /// seconds for each read that fails, so a long run of such pages is crossed in growing steps.
-    pub(crate) fn unreadable_end(&self, position: u64, end: u64) -> Result<u64, FileError> {
-        let is_readable = |page: u64| self.try_read(page * PAGE_BYTES, 1).map(|read| read.is_ok());
-        let (mut bad, mut good) = (position / PAGE_BYTES, end.div_ceil(PAGE_BYTES));
-        let mut step = 1;
-        while bad + 1 < good {
-            let page = (bad + step).min(bad.midpoint(good));
-            if is_readable(page)? {
-                good = page;
-            } else {
-                (bad, step) = (page, step * 2);
-            }
-        }
-        Ok((good * PAGE_BYTES).min(end))
+    /// The position of the first readable page after the unreadable one at `position`, or else `end`. Every page is
+    /// tried, because one between two bad ones may hold the only copy of its records.
+    pub(crate) fn unreadable_end(&self, position: u64, end: u64) -> u64 {
+        let is_unreadable = |page: u64| {
+            let read = fault::check("read").and_then(|()| rustix::io::pread(self, &mut [0], page));
+            read.is_err_and(|errno| ERRORS.contains(&errno))
+        };
+        (next_page(position)..end)
+            .step_by(PAGE_BYTES as usize)
+            .find(|page| !is_unreadable(*page))
+            .unwrap_or(end)
     }
 
     /// Separates a failed disk (outer) from an unreadable page (inner).

@@ -69,7 +69,7 @@ fn write(file: &DiskFile, Range { mut start, end }: Range<u64>) -> Result<(), Fi
         let (piece, unreadable) = file.read_until_unreadable(start, (piece_end - start) as usize)?;
         file.write_at(&mut [IoSlice::new(&piece)], start)?;
         start = match unreadable {
-            Some(_) => file.unreadable_end(start + piece.len() as u64, end)?,
+            Some(_) => file.unreadable_end(start + piece.len() as u64, end),
             None => piece_end,
         };
     }

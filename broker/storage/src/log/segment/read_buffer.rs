@@ -53,7 +53,7 @@ impl<'a> ReadBuffer<'a> {
             if let Some(unreadable) = unreadable {
                 let start = position + bytes.len() as u64;
                 let at = self.unreadable.partition_point(|(known, _)| known.start < start);
-                self.unreadable.insert(at, (start..self.file.unreadable_end(start, end)?, unreadable));
+                self.unreadable.insert(at, (start..self.file.unreadable_end(start, end), unreadable));
             }
             (self.bytes, self.position) = (bytes.into(), position);
             self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
