@@ -141,7 +141,8 @@ async fn a_repair_lists_another_unreadable_range_that_it_meets_in_its_segment() 
 #[tokio::test]
 async fn unreadable_indexes_snapshots_and_checkpoints_cost_no_record() {
     let disk = filled_disk().await;
-    for path in ["t-0/*index", "t-0/*.snapshot", "t-0/*checkpoint", "t-0/partition.metadata", "*-checkpoint"]
+    for path in
+        ["t-0/*index", "t-0/*.snapshot", "t-0/*checkpoint", "t-0/partition.metadata", "re*-checkpoint"]
     {
         fail_reads(&disk, path, 0..MIB, Errno::IO);
     }
@@ -150,6 +151,24 @@ async fn unreadable_indexes_snapshots_and_checkpoints_cost_no_record() {
     assert_eq!(numbers(&log).await, Vec::from_iter(0..20));
     assert_eq!(damaged(&log), []);
     assert_others_are_served(&manager).await;
+    manager.stop(None).await;
+}
+
+#[tokio::test]
+async fn unreadable_log_start_offsets_bring_no_deleted_record_back() {
+    let disk = filled_disk().await;
+    let (manager, log) = restart(&disk).await;
+    log.set_start_offset(Offset(3)).await.unwrap();
+    manager.stop(None).await;
+
+    fail_reads(&disk, "log-start-offset-checkpoint", 0..1, Errno::IO);
+    let manager = start(&[disk.path()]).await;
+    assert_eq!(manager.directories()[0].state, State::Offline);
+    manager.stop(None).await;
+
+    disk.faults().clear();
+    let (manager, log) = restart(&disk).await;
+    assert_eq!(numbers(&log).await, Vec::from_iter(3..20));
     manager.stop(None).await;
 }
 

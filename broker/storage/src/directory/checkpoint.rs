@@ -127,9 +127,11 @@ impl Checkpoint {
     /// Reads this checkpoint file in `directory`. Returns an empty map if the file does not exist.
     fn read(self, directory: &Path) -> Result<BTreeMap<TopicPartition, Offset>, CheckpointError> {
         let path = self.path(directory);
+        // Without the log start offsets, deleted records would be served again.
+        let content = if self == Self::LogStart { io::read_whole(&path) } else { io::read(&path) };
         // Treat an empty file as having no entries: Kafka creates checkpoint files empty, and may never write
         // them.
-        let Some(content) = io::read(&path)?.filter(|content| !content.is_empty()) else {
+        let Some(content) = content?.filter(|content| !content.is_empty()) else {
             return Ok(BTreeMap::new());
         };
         parse(&String::from_utf8_lossy(&content)).map_err(|(line, reason)| CheckpointError::Damaged {

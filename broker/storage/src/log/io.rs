@@ -23,6 +23,7 @@ use crate::space::Space;
 use crate::{DiskCall, FileError};
 use account::{Allocation, BLOCK_BYTES, in_blocks};
 use cached_appends::CachedAppends;
+use unreadable::Readable;
 pub(crate) use unreadable::Unreadable;
 
 pub(crate) mod account;
@@ -478,13 +479,23 @@ pub(crate) fn sync_filesystem(path: &Path) {
 /// A small file's content; `None` when there is no such file. It ends before an unreadable page, so that the caller
 /// handles the file like a truncated one.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
-    let file = match DiskFile::open_read_only(path.to_owned()) {
-        Ok(file) => file,
-        Err(error) if is_not_found(&error) => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    let size_bytes = file.size_bytes()? as usize;
-    file.read_readable(0, size_bytes).map(Some)
+    Ok(read_until_unreadable(path)?.map(|(content, _)| content))
+}
+
+/// Like [`read`], for a file that cannot be rebuilt. An unreadable page counts as a failure of the disk.
+pub(crate) fn read_whole(path: &Path) -> Result<Option<Vec<u8>>, FileError> {
+    match read_until_unreadable(path)? {
+        Some((_, Some(Unreadable(errno)))) => Err(error("read", path, errno)),
+        found => Ok(found.map(|(content, _)| content)),
+    }
+}
+
+fn read_until_unreadable(path: &Path) -> Result<Option<Readable>, FileError> {
+    match DiskFile::open_read_only(path.to_owned()) {
+        Ok(file) => file.read_until_unreadable(0, file.size_bytes()? as usize).map(Some),
+        Err(error) if is_not_found(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Creates a file with `content`, and removes it again on failure.

@@ -24,7 +24,10 @@ pub(crate) const ERRORS: [Errno; 6] =
 /// The error of a read on a disk that otherwise works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Unreadable(Errno);
+pub(crate) struct Unreadable(pub(super) Errno);
+
+/// The bytes that were read, and the error of the unreadable page at which they end, if they do.
+pub(crate) type Readable = (Vec<u8>, Option<Unreadable>);
 
 impl Unreadable {
     /// The cause of `error`, if it says nothing about the rest of the disk.
@@ -72,7 +75,7 @@ impl DiskFile {
         &self,
         position: u64,
         max_bytes: usize,
-    ) -> Result<(Vec<u8>, Option<Unreadable>), FileError> {
+    ) -> Result<Readable, FileError> {
         if let Ok(content) = self.try_read(position, max_bytes)? {
             return Ok((content, None));
         }
