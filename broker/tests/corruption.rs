@@ -178,6 +178,21 @@ async fn a_single_replica_reports_its_damage_and_serves_the_rest() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_replica_serves_unreadable_records_once_the_disk_returns_them() {
+    let mut cluster = filled(2, &[2]).await;
+    cluster.stop_member(2).await;
+    let rule = Rule::new("sector", Effect::Errno(ErrorNumber(rustix::io::Errno::IO)));
+    cluster.member(2).disk.faults().add(rule.on([Operation::Read]).at("t-0/*0.log")).unwrap();
+    cluster.start_member(2).await;
+    until_corrupt(&cluster, 2, 2).await;
+
+    cluster.member(2).disk.faults().clear();
+    until("the damage has ended", async || damaged(&cluster, 2).await.is_empty()).await;
+    assert_eq!(cluster.read_all("t").await, KEYS);
+    cluster.stop().await;
+}
+
 /// A withdrawn replica would take an earlier epoch's end for a divergence, and truncate its intact copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_gives_no_end_for_an_epoch_that_its_damage_may_hide() {

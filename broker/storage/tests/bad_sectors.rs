@@ -78,8 +78,8 @@ async fn the_scrubber_lists_exactly_the_unreadable_batches_and_a_restart_remembe
 
         let (manager, log) = restart(&disk).await;
         assert_eq!(damaged(&log), [(1, 2), (4, 8)]);
-        let reason = log.damage().remove(0).reason;
-        assert!(reason.contains(&errno.to_string()), "{reason}");
+        let first = log.damage().remove(0);
+        assert!(first.is_unreadable && first.reason.contains(&errno.to_string()), "{first}");
         for intact in [0, 2, 3, 8, 10] {
             log.read(Offset(intact), 1 << 20, log.end_offset(), true).await.unwrap();
         }

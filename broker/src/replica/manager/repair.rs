@@ -77,7 +77,7 @@ impl ReplicaManager {
     }
 
     /// Whether to attempt a repair of the partition's log. A failed repair is retried as long as other copies
-    /// exist.
+    /// exist, or the disk may return the records after all.
     pub(super) fn needs_repair(&self, partition: &Partition) -> bool {
         let damage = partition.log().damage();
         if damage.is_empty() {
@@ -86,7 +86,7 @@ impl ReplicaManager {
         let Some(assignment) = self.assignment_of(partition) else { return false };
         assignment.replicas.len() > 1
             || self.remote_copies(partition).is_some()
-            || damage.iter().any(|damage| !damage.is_unrepairable)
+            || damage.iter().any(|damage| !damage.is_unrepairable || damage.is_unreadable)
     }
 
     pub(super) fn start_repair(self: &Arc<Self>, partition: &Arc<Partition>) {

@@ -21,6 +21,8 @@ pub(crate) const MAGIC: u8 = 2;
 /// corrupt.
 const UNCHECKED_BYTES_MAX: usize = 16 << 20;
 const SEARCH_BYTES: usize = 64 << 10;
+/// The beginning of the text of [`Fault::Unreadable`], by which `plimsoll.damage` records that cause.
+pub(crate) const UNREADABLE: &str = "the disk cannot read them: ";
 
 /// The reason why a part of a segment is unusable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +34,7 @@ pub(crate) enum Fault {
     #[error("leader epoch {0} does not fit the neighbouring batches")]
     Epoch(LeaderEpoch),
     /// The disk does not return some of the bytes. They may be intact, and readable again later.
-    #[error("the disk cannot read them: {0}")]
+    #[error("{UNREADABLE}{0}")]
     Unreadable(Unreadable),
     /// The file ends before the segment's last offset. In a compacted log, this does not necessarily mean data loss.
     #[error("a segment file is missing or truncated")]

@@ -10,7 +10,7 @@ use wire::ids::Offset;
 use crate::FileError;
 use crate::log::io;
 use crate::log::names::{DAMAGE, Kind};
-use crate::log::segment::batches::{Fault, Hole, overlap};
+use crate::log::segment::batches::{Fault, Hole, UNREADABLE, overlap};
 
 const VERSION: &str = "0";
 /// The prefix of a damaged range's `reason` that marks it as caused by a power loss, also across restarts.
@@ -35,6 +35,8 @@ pub struct Damage {
     pub(in crate::log) batch_error: Option<BatchError>,
     /// Whether the last attempt at a repair found no replica with these records.
     pub is_unrepairable: bool,
+    /// Whether the disk has failed to read the records. Unlike wrong bytes, they may come back by themselves.
+    pub is_unreadable: bool,
     /// Whether the producer state was computed without these damaged records. If so, it must be recomputed once they
     /// are repaired.
     pub(in crate::log) taints_producers: bool,
@@ -46,7 +48,17 @@ impl Damage {
         let offsets = hole.offsets.clone();
         let reason = hole.fault.to_string();
         let batch_error = if let Fault::Batch(error) = hole.fault { Some(error) } else { None };
-        Self { path, position, offsets, reason, batch_error, is_unrepairable: false, taints_producers: false }
+        let is_unreadable = matches!(hole.fault, Fault::Unreadable(_));
+        Self {
+            path,
+            position,
+            offsets,
+            reason,
+            batch_error,
+            is_unrepairable: false,
+            is_unreadable,
+            taints_producers: false,
+        }
     }
 
     /// Creates the damage entry for a missing segment file that held `offsets`.
@@ -77,12 +89,14 @@ impl Damage {
 
     fn parse(dir: &Path, line: &str) -> Option<Self> {
         let mut fields = line.splitn(6, ' ');
+        let reason = fields.clone().last()?;
         Some(Self {
             offsets: Offset(fields.next()?.parse().ok()?)..Offset(fields.next()?.parse().ok()?),
             path: dir.join(fields.next()?),
             position: fields.next()?.parse().ok()?,
             taints_producers: fields.next()?.parse().ok()?,
             reason: fields.next()?.to_owned(),
+            is_unreadable: reason.starts_with(UNREADABLE),
             batch_error: None,
             is_unrepairable: false,
         })
@@ -126,6 +140,7 @@ impl DamageList {
             damage.offsets.start = damage.offsets.start.min(known.offsets.start);
             damage.offsets.end = damage.offsets.end.max(known.offsets.end);
             damage.taints_producers |= known.taints_producers;
+            damage.is_unreadable |= known.is_unreadable;
             is_new = damage.offsets != known.offsets;
             damage.is_unrepairable = false;
             if !is_new {
