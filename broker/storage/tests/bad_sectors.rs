@@ -187,6 +187,38 @@ async fn an_unreadable_end_is_damage_after_a_clean_stop_and_its_offsets_are_not_
 }
 
 #[tokio::test]
+async fn appends_go_on_when_the_last_page_of_a_file_turns_bad() {
+    for (suffix, expected) in [("log", &[(19, 20)][..]), ("index", &[]), ("timeindex", &[])] {
+        let disk = filled_disk().await;
+        let (manager, log) = restart(&disk).await;
+        let path = LAST.replace("log", suffix);
+        let size_bytes = disk.path().join(&path).metadata().unwrap().len();
+        // On a real disk, a write that adds to the page fails with the page's read.
+        fail_reads(&disk, &path, size_bytes - 1..size_bytes, Errno::IO);
+        let mut only = Only::default();
+        only.bytes = Some((size_bytes, size_bytes + 1));
+        only.file_bytes_min = Some(size_bytes);
+        let rule = Rule::new("append", Effect::Errno(ErrorNumber(Errno::IO)));
+        disk.faults().add(rule.on([Operation::Write]).at(&path).only(only)).unwrap();
+
+        for number in 20..22 {
+            append(&log, number, 10_000).await.unwrap();
+        }
+        assert_eq!(damaged(&log), expected, "{suffix}");
+        assert_others_are_served(&manager).await;
+        manager.stop(None).await;
+        assert!(disk.faults().wait_for_hits("append", 1, Duration::ZERO), "{suffix}");
+        assert!(disk.path().join(".kafka_cleanshutdown").exists(), "{suffix}");
+
+        disk.faults().clear();
+        let (manager, log) = restart(&disk).await;
+        assert!(log.begin_repair(Offset(19)..Offset(20)).await.unwrap().is_none());
+        assert_eq!(numbers(&log).await, Vec::from_iter(0..22));
+        manager.stop(None).await;
+    }
+}
+
+#[tokio::test]
 async fn an_unreadable_end_is_never_cut_after_a_crash() {
     let disk = filled_disk().await;
     for file in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {

@@ -267,7 +267,8 @@ impl DiskFile {
             let at = end - left_bytes as u64;
             let written = self.write_some(pieces, at, left_bytes).map_err(|errno| {
                 account::credit(charged_bytes);
-                error_needing("write to", &self.path, errno, left_bytes as u64)
+                self.unreadable_before(at, errno)
+                    .unwrap_or_else(|| error_needing("write to", &self.path, errno, left_bytes as u64))
             })?;
             self.has_unsynced_writes.store(true, Ordering::Release);
             left_bytes -= written;
@@ -315,6 +316,11 @@ impl DiskFile {
         cut.map_err(|errno| self.error("truncate", errno))?;
         account::credit(held_bytes.saturating_sub(in_blocks(size_bytes)));
         Ok(())
+    }
+
+    /// Truncates the file unless it has `size_bytes` already. Any truncation may read the last page, and fail on that.
+    pub(crate) fn shorten(&self, size_bytes: u64) -> Result<(), FileError> {
+        if self.size_bytes()? == size_bytes { Ok(()) } else { self.truncate(size_bytes) }
     }
 
     /// Preallocates `size_bytes`. If space is short or that is not possible, the file allocates space as it grows.

@@ -65,6 +65,16 @@ impl DiskFile {
         }
     }
 
+    /// The error for a write at `position` that has failed because the start of its page cannot be read. The kernel
+    /// reads a partly filled page before it adds to it.
+    pub(super) fn unreadable_before(&self, position: u64, errno: Errno) -> Option<FileError> {
+        if !ERRORS.contains(&errno) || position.is_multiple_of(PAGE_BYTES) {
+            return None;
+        }
+        let unreadable = self.try_read(position - 1, 1).ok()?.err()?;
+        Some(unreadable.in_file("read the last page of", &self.path))
+    }
+
     /// Like [`read_at`](Self::read_at), but ends before the first unreadable page.
     pub(crate) fn read_readable(&self, position: u64, max_bytes: usize) -> Result<Vec<u8>, FileError> {
         self.read_until_unreadable(position, max_bytes).map(|(content, _)| content)

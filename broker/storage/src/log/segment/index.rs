@@ -11,7 +11,7 @@ use wire::ids::Offset;
 
 use super::file::SegmentFile;
 use crate::FileError;
-use crate::log::io::{DiskFile, account, is_full, is_not_found};
+use crate::log::io::{DiskFile, Unreadable, account, is_full, is_not_found};
 use crate::log::names::Kind;
 
 /// One entry of an index.
@@ -199,6 +199,21 @@ impl<E: Entry> Index<E> {
 
     /// Writes the buffered entries. They stay buffered after an error.
     pub(crate) fn write_pending(&self) -> Result<(), FileError> {
+        match self.write_at_end() {
+            Err(error) if Unreadable::of(&error).is_some() => {
+                // An index that lacks some entries only makes lookups read further.
+                let (written, pending) =
+                    self.pending().map(|(written, pending)| (written, pending.clone()))?;
+                let readable = self.read(0, written)?.len() as u32;
+                self.file.get()?.truncate(u64::from(readable) * E::SIZE_BYTES as u64)?;
+                self.settle(readable, pending);
+                self.write_at_end()
+            }
+            written => written,
+        }
+    }
+
+    fn write_at_end(&self) -> Result<(), FileError> {
         if !self.is_unwritten() {
             return Ok(());
         }
@@ -261,7 +276,7 @@ impl<E: Entry> Index<E> {
         // Truncate even if all written entries stay, because a failed write may have left partial data.
         match self.file.get() {
             Err(error) if is_not_found(&error) => {}
-            file => file?.truncate(u64::from(kept) * E::SIZE_BYTES as u64)?,
+            file => file?.shorten(u64::from(kept) * E::SIZE_BYTES as u64)?,
         }
         pending.truncate((entries - kept) as usize);
         self.settle(kept, pending);

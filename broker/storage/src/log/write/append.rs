@@ -12,6 +12,7 @@ use wire::ids::{LeaderEpoch, Offset};
 use super::incoming::Incoming;
 use super::{filler, validate};
 use crate::FileError;
+use crate::log::io::Unreadable;
 use crate::log::read::tail_cache::Append;
 use crate::log::segment::records::marker;
 use crate::log::segment::tail::fits_index;
@@ -293,7 +294,13 @@ impl Log {
             self.shared.read().tail_cache.budget_for(size_bytes)
         };
         self.save_epochs_ahead(batches, end_offset, gaps)?;
-        let size_bytes = self.write(batches, &staged.aborted)?;
+        let size_bytes = match self.write(batches, &staged.aborted) {
+            Err(error) if Unreadable::of(&error).is_some() => {
+                self.leave_unreadable_end(&error, now_ms)?;
+                self.write(batches, &staged.aborted)?
+            }
+            written => written?,
+        };
         let tail_cache = budget.and_then(|budget| Append::new(batches, held_bytes, budget));
 
         self.producers.commit(staged.changes);
@@ -376,7 +383,7 @@ impl Log {
         if let Err(error) = written {
             let end_offset = self.shared.read().end_offset;
             let cut = file
-                .truncate(position)
+                .shorten(position)
                 .and_then(|()| segment.offsets.truncate(marks.0))
                 .and_then(|()| segment.times.truncate(marks.1))
                 .and_then(|()| segment.transactions.truncate(end_offset));

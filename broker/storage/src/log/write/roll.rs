@@ -6,11 +6,11 @@ use wire::batch::BatchHeader;
 use wire::ids::Offset;
 
 use crate::FileError;
-use crate::log::Log;
 use crate::log::io::{self, account};
 use crate::log::segment::Segment;
 use crate::log::segment::tail::Tail;
 use crate::log::state::producers::SMALL_SNAPSHOT_BYTES;
+use crate::log::{Log, ReadError};
 
 impl Log {
     /// Whether the log must roll before appending batches that total `size_bytes`. `last` is the header of the final
@@ -43,6 +43,22 @@ impl Log {
         self.check_writable()?;
         let end_offset = self.shared.read().end_offset;
         self.roll_at(end_offset, now_ms)
+    }
+
+    /// Goes on in a new segment, because a file of the active one ends in a page that cannot be read, and so cannot
+    /// grow. Any records on that page are listed as damaged.
+    pub(in crate::log) fn leave_unreadable_end(
+        &mut self,
+        error: &FileError,
+        now_ms: i64,
+    ) -> Result<(), FileError> {
+        tracing::warn!(%error, "rolling a segment that cannot be appended to");
+        self.roll(now_ms)?;
+        let end_offset = self.reader().end_offset();
+        match self.reader().read(end_offset.plus(-1), 1, end_offset) {
+            Err(ReadError::File(error)) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// As [`roll`](Self::roll), but omits a large producer snapshot, which could take more space than the caller
