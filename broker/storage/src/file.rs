@@ -7,6 +7,11 @@ use std::path::{Path, PathBuf};
 /// unknown, so it must never be retried or ignored.
 pub(crate) const SYNC: &str = "sync";
 
+/// The file that identifies a log directory.
+pub(crate) const META_PROPERTIES: &str = "meta.properties";
+/// The file that holds a log directory's reserved space.
+pub(crate) const BALLAST: &str = ".plimsoll_ballast";
+
 /// An I/O error, with all that is needed to tell a full filesystem from a broken one.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {operation} {}: {source}", path.display())]

@@ -239,13 +239,17 @@ async fn an_unreadable_end_is_never_cut_after_a_crash() {
 
 #[tokio::test]
 async fn a_disk_that_fails_every_read_goes_offline_at_the_first_one() {
-    let disk = filled_disk().await;
-    let (manager, log) = restart(&disk).await;
-    disk.faults()
-        .add(Rule::new("dead", Effect::Errno(ErrorNumber(Errno::IO))).on([Operation::Read]))
-        .unwrap();
-    log.read(Offset(1), 1 << 20, log.end_offset(), true).await.unwrap_err();
-    assert_eq!(manager.directories()[0].state, State::Offline);
-    assert_eq!(damaged(&log), []);
-    manager.stop(None).await;
+    // Btrfs answers for small files from memory.
+    for file_bytes_min in [0, 2048] {
+        let disk = filled_disk().await;
+        let (manager, log) = restart(&disk).await;
+        let mut only = Only::default();
+        only.file_bytes_min = Some(file_bytes_min);
+        let rule = Rule::new("dead", Effect::Errno(ErrorNumber(Errno::IO)));
+        disk.faults().add(rule.on([Operation::Read]).only(only)).unwrap();
+        log.read(Offset(1), 1 << 20, log.end_offset(), true).await.unwrap_err();
+        assert_eq!(manager.directories()[0].state, State::Offline);
+        assert_eq!(damaged(&log), []);
+        manager.stop(None).await;
+    }
 }

@@ -24,13 +24,13 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::FileError;
+use crate::file::BALLAST;
 use crate::log::Identity;
 use crate::log::io::{self, DiskFile};
 use crate::space::Space;
 
 pub(super) use inodes::RESERVE_INODE;
 
-const BALLAST: &str = ".plimsoll_ballast";
 const MARKER: &str = ".plimsoll_saturated";
 const CHUNK_BYTES: usize = 1024 * 1024;
 

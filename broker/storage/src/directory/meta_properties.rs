@@ -7,11 +7,10 @@ use directory_lock::DirectoryLock;
 use wire::ids::{BrokerId, DirectoryId};
 
 use crate::FileError;
+use crate::file::META_PROPERTIES as FILE;
 use crate::log::Identity;
 use crate::log::io::{self, DiskFile};
 use crate::log::put_aside;
-
-const FILE: &str = "meta.properties";
 
 /// The identity of a formatted log directory, in Kafka's format version 1.
 #[derive(Clone, Debug, PartialEq, Eq)]

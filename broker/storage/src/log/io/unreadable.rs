@@ -2,10 +2,12 @@
 //!
 //! A bad sector fails the reads of a few pages, and so does a block with a wrong checksum on Btrfs or ZFS. The error
 //! is the same as that of a dead disk, so the disk is asked: if it still returns the log directory's
-//! `meta.properties`, the error belongs to the bytes that were read.
+//! `meta.properties` and the start of its ballast, the error belongs to the bytes that were read.
 
 use std::fs::File;
+use std::io::ErrorKind;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use rustix::fs::{Advice, fadvise};
@@ -13,6 +15,7 @@ use rustix::io::Errno;
 
 use super::{DiskFile, fault};
 use crate::FileError;
+use crate::file::{BALLAST, META_PROPERTIES};
 
 /// The smallest unit in which the page cache reads, and so fails.
 const PAGE_BYTES: u64 = 4096;
@@ -36,19 +39,25 @@ impl Unreadable {
     }
 
     pub(crate) fn in_file(self, operation: &'static str, path: &Path) -> FileError {
-        FileError::of(operation, path)(std::io::Error::new(std::io::ErrorKind::InvalidData, self))
+        FileError::of(operation, path)(std::io::Error::new(ErrorKind::InvalidData, self))
     }
 }
 
-/// Whether the disk itself returns another file than `file`, which is in a log directory or in one of its logs.
+/// Whether the disk itself returns other files than `file`, which is in a log directory or in one of its logs.
 fn is_disk_readable(file: &Path) -> bool {
-    let probes = file.ancestors().skip(1).take(2).map(|directory| directory.join("meta.properties"));
-    let Some(probe) = probes.take_while(|probe| probe != file).find_map(|probe| File::open(probe).ok())
-    else {
+    let mut directories = file.ancestors().skip(1).take(2);
+    let Some(directory) = directories.find(|directory| directory.join(META_PROPERTIES).exists()) else {
         return false;
     };
-    fadvise(&probe, 0, None, Advice::DontNeed).is_ok()
-        && rustix::io::retry_on_intr(|| rustix::io::pread(&probe, &mut [0], 0)).is_ok_and(|read| read > 0)
+    let read_uncached = |name: &str| -> std::io::Result<usize> {
+        let probe = File::open(directory.join(name))?;
+        fadvise(&probe, 0, None, Advice::DontNeed)?;
+        probe.read_at(&mut [0], 0)
+    };
+    // Btrfs keeps a file as small as `meta.properties` in its cached metadata. A saturated directory has no ballast.
+    !file.ends_with(META_PROPERTIES)
+        && read_uncached(META_PROPERTIES).is_ok()
+        && read_uncached(BALLAST).err().is_none_or(|error| error.kind() == ErrorKind::NotFound)
 }
 
 const fn next_page(position: u64) -> u64 {
