@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quotafs::fault::{Effect, Rule};
+use quotafs::fault::{Effect, ErrorNumber, Only, Operation, Rule};
 
 use super::server::{Server, servers};
 use crate::cluster::until;
@@ -54,6 +54,33 @@ async fn every_voter_in_turn_loses_its_metadata_and_nothing_is_lost() {
         .unwrap()
         .filter_map(|entry| fs::read(entry.unwrap().path().join("log.0")).ok());
     assert_eq!(kept.collect::<Vec<_>>(), [b"damaged"]);
+}
+
+#[tokio::test]
+async fn a_voter_starts_with_bad_sectors_in_its_log() {
+    let mut servers = three().await;
+    // The first page is in unused space, and the second holds entries.
+    for (server, (position, is_damage)) in servers.iter_mut().zip([(1 << 20, false), (4096, true)]) {
+        server.kill();
+        let mut only = Only::default();
+        only.bytes = Some((position, position + 1));
+        let rule = Rule::new("sector", Effect::Errno(ErrorNumber(rustix::io::Errno::IO)));
+        server.metadata_disk.faults().add(rule.on([Operation::Read]).at("**/log.?").only(only)).unwrap();
+        server.start();
+        until("the page is reported", async || server.log().contains("quorum file is unreadable")).await;
+        let is_set_aside = || {
+            let mut entries = fs::read_dir(server.quorum()).unwrap().flatten();
+            entries.any(|entry| entry.file_name().to_string_lossy().starts_with("damaged-"))
+        };
+        if is_damage {
+            until("the files are set aside", async || is_set_aside()).await;
+            // Writing a sector again mends it.
+            server.metadata_disk.faults().clear();
+        }
+        server.until_state("online").await;
+        assert_eq!(is_set_aside(), is_damage);
+        assert!(server.knows("on-0").await && server.knows("on-2").await);
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! The storage for a quorum member's files: a directory in production, or memory in a simulation.
 
 mod named_file;
+mod unreadable;
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -230,7 +231,7 @@ impl Disk for ReadOnly {
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        match std::fs::read(self.path(name)) {
+        match unreadable::read_around_bad_pages(&self.path(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             read => read,
         }
