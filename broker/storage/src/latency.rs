@@ -143,7 +143,8 @@ impl Latency {
     pub fn end_round(&self, path: &Path) -> bool {
         let mut earlier_bytes = self.earlier_bytes.lock();
         earlier_bytes.rotate_right(1);
-        earlier_bytes[0] = self.round_bytes.swap(0, Relaxed);
+        let [latest_bytes, ..] = &mut *earlier_bytes;
+        *latest_bytes = self.round_bytes.swap(0, Relaxed);
         self.dirty_bytes.store(earlier_bytes.iter().sum(), Relaxed);
         drop(earlier_bytes);
 

@@ -31,8 +31,7 @@ async fn filled_disk() -> QuotaDir {
 }
 
 fn fail_reads(disk: &QuotaDir, path: &str, bytes: Range<u64>, errno: Errno) {
-    let mut only = Only::default();
-    only.bytes = Some((bytes.start, bytes.end));
+    let only = Only { bytes: Some((bytes.start, bytes.end)), ..Only::default() };
     let rule = Rule::new(format!("{path} {}", bytes.start), Effect::Errno(ErrorNumber(errno)));
     disk.faults().add(rule.on([Operation::Read]).at(path).only(only)).unwrap();
 }
@@ -195,9 +194,11 @@ async fn appends_go_on_when_the_last_page_of_a_file_turns_bad() {
         let size_bytes = disk.path().join(&path).metadata().unwrap().len();
         // On a real disk, a write that adds to the page fails with the page's read.
         fail_reads(&disk, &path, size_bytes - 1..size_bytes, Errno::IO);
-        let mut only = Only::default();
-        only.bytes = Some((size_bytes, size_bytes + 1));
-        only.file_bytes_min = Some(size_bytes);
+        let only = Only {
+            bytes: Some((size_bytes, size_bytes + 1)),
+            file_bytes_min: Some(size_bytes),
+            ..Only::default()
+        };
         let rule = Rule::new("append", Effect::Errno(ErrorNumber(Errno::IO)));
         disk.faults().add(rule.on([Operation::Write]).at(&path).only(only)).unwrap();
 
@@ -243,8 +244,7 @@ async fn a_disk_that_fails_every_read_goes_offline_at_the_first_one() {
     for file_bytes_min in [0, 2048] {
         let disk = filled_disk().await;
         let (manager, log) = restart(&disk).await;
-        let mut only = Only::default();
-        only.file_bytes_min = Some(file_bytes_min);
+        let only = Only { file_bytes_min: Some(file_bytes_min), ..Only::default() };
         let rule = Rule::new("dead", Effect::Errno(ErrorNumber(Errno::IO)));
         disk.faults().add(rule.on([Operation::Read]).only(only)).unwrap();
         log.read(Offset(1), 1 << 20, log.end_offset(), true).await.unwrap_err();

@@ -62,8 +62,7 @@ async fn a_voter_starts_with_bad_sectors_in_its_log() {
     // The first page is in unused space, and the second holds entries.
     for (server, (position, is_damage)) in servers.iter_mut().zip([(1 << 20, false), (4096, true)]) {
         server.kill();
-        let mut only = Only::default();
-        only.bytes = Some((position, position + 1));
+        let only = Only { bytes: Some((position, position + 1)), ..Only::default() };
         let rule = Rule::new("sector", Effect::Errno(ErrorNumber(rustix::io::Errno::IO)));
         server.metadata_disk.faults().add(rule.on([Operation::Read]).at("**/log.?").only(only)).unwrap();
         server.start();
